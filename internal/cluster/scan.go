@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/cluster/follow"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -46,7 +47,7 @@ func (s Scanner) Range(ctx context.Context, topic string, p partition.PartitionI
 		}
 		var batches []log.Batch
 		for err == nil && from < to {
-			batches, err = s.fetchBatches(ctx, topic, id, from, rangeFetchMaxBytes)
+			_, batches, err = s.Fetch(ctx, topic, id, from, rangeFetchMaxBytes)
 			if err != nil && ctx.Err() != nil && from >= info.Stable() && !s.Uncommitted {
 				err = fmt.Errorf("%w; a transaction was open at offset %d", err, info.Stable())
 			}
@@ -90,10 +91,20 @@ func yieldInRange(b log.Batch, from, to log.Offset, rec consume.Record, yield fu
 // contains offset from. That offset must be committed. If it is not below the stable offset, there may
 // be no batch.
 func (r *Router) FetchBatches(ctx context.Context, topic string, id partition.ID, from log.Offset, maxBytes int32) ([]log.Batch, error) {
-	return Scanner{Router: r}.fetchBatches(ctx, topic, id, from, maxBytes)
+	_, batches, err := Scanner{Router: r}.Fetch(ctx, topic, id, from, maxBytes)
+	return batches, err
 }
 
-func (s Scanner) fetchBatches(ctx context.Context, topic string, id partition.ID, from log.Offset, maxBytes int32) ([]log.Batch, error) {
+// Source returns the current log of a partition according to the cached metadata.
+func (r *Router) Source(topic string, p partition.PartitionID) follow.Source {
+	t, _ := r.View.Topic(topic)
+	id := partition.ID{Topic: t.ID, Partition: p}
+	st, _ := r.View.State(id)
+	return follow.Source{Cluster: r.View.Cluster(), ID: id, Epoch: st.Epoch}
+}
+
+// Fetch is like [Router.FetchBatches], and also returns the offsets that the leader reports.
+func (s Scanner) Fetch(ctx context.Context, topic string, id partition.ID, from log.Offset, maxBytes int32) (a partition.ReadAnswer, all []log.Batch, _ error) {
 	r := s.Router
 	var data []byte
 	req := partition.ReadRequest{MaxWaitMs: rangeFetchMaxWaitMs, MinBytes: 1, MaxBytes: maxBytes, Uncommitted: s.Uncommitted, Partitions: []partition.ReadPartition{
@@ -113,21 +124,31 @@ func (s Scanner) fetchBatches(ctx context.Context, topic string, id partition.ID
 		if err != nil {
 			return partition.OK, err
 		}
-		data = fetched[0]
-		return resp.Partitions[0].Code, protocol.FetchDenial(resp.Partitions[0].Code, data)
+		a, data = resp.Partitions[0], fetched[0]
+		return a.Code, protocol.FetchDenial(a.Code, data)
 	})
-	var all []log.Batch
-	for err == nil && len(data) > 0 {
-		var b log.Batch
-		if b, data, err = log.SplitBatch(data); err == nil {
+	if err != nil {
+		return a, nil, err
+	}
+	if all, err = SplitBatches(data); err != nil {
+		return a, nil, WrapError(formatPartitionName(topic, id.Partition), err)
+	}
+	return a, all, nil
+}
+
+// SplitBatches returns the batches in the response to a fetch, unless one of them is corrupt.
+func SplitBatches(data []byte) (all []log.Batch, _ error) {
+	for len(data) > 0 {
+		b, rest, err := log.SplitBatch(data)
+		if err == nil {
 			err = b.Check()
 		}
 		if err != nil {
-			return nil, WrapError(formatPartitionName(topic, id.Partition), err)
+			return nil, err
 		}
-		all = append(all, b)
+		all, data = append(all, b), rest
 	}
-	return all, err
+	return all, nil
 }
 
 // Records returns an iterator over the records of a partition, starting at offset from. At the end

@@ -37,7 +37,7 @@ func (r *Router) ValidateOffset(ctx context.Context, topic string, id partition.
 		return 0, partition.NotLeader
 	}
 	end, err := findEpochEnd(epoch, info.Start, min(offset, info.HighWatermark), func(at log.Offset) (log.Epoch, error) {
-		batches, err := Scanner{Router: r, Uncommitted: true}.fetchBatches(ctx, topic, id, at, 1)
+		_, batches, err := Scanner{Router: r, Uncommitted: true}.Fetch(ctx, topic, id, at, 1)
 		switch {
 		case errors.Is(err, log.ErrCorrupt): // damage behind a reader must not stop it
 			return epoch, nil

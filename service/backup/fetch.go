@@ -59,18 +59,11 @@ func fetchOnce(ctx context.Context, r *cluster.Router, id partition.ID, at logEn
 	case f.Code != partition.OK:
 		return f, f.Code
 	}
-	for rest := data[0]; len(rest) > 0; {
-		var b log.Batch
-		if b, rest, err = log.SplitBatch(rest); err == nil {
-			err = b.Check()
-		}
-		if err != nil {
-			return f, fmt.Errorf("after offset %d: %w", from, err)
-		}
-		if b.Next() > from {
-			f.batches = append(f.batches, b)
-		}
+	batches, err := cluster.SplitBatches(data[0])
+	if err != nil {
+		return f, fmt.Errorf("after offset %d: %w", from, err)
 	}
+	f.batches = slices.DeleteFunc(batches, func(b log.Batch) bool { return b.Next() <= from })
 	return f, nil
 }
 

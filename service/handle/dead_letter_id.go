@@ -55,7 +55,7 @@ func newDeadLetterIDIndex(client *samsa.Client, group string, share memoryShare)
 		router:   router,
 		topic:    topic,
 		lock:     make(chan struct{}, 1),
-		tail:     logread.NewTailByName(router, topic, 0),
+		tail:     &logread.Tail{Router: router, Topic: topic},
 		capacity: func() int { return share.of(maxIndexedDeadLetters) },
 	}
 }
@@ -111,16 +111,19 @@ func (x *deadLetterIDIndex) refresh(ctx context.Context, plain, variant *Letter)
 		return false, err
 	}
 	if !continues && x.hasScanned { // otherwise the reserved IDs must stay
-		x.reset()
+		x.discard()
 	}
 	t, _ := x.router.View.Topic(x.topic)
 	if info.HighWatermark-x.tail.Position().Next > maxScannedDeadLetters && t.Config.Compact && x.router.HasKeyIndex() {
 		return x.lookUpIDs(ctx, t.ID, plain.ID(), variant.ID())
 	}
-	err = x.tail.Read(ctx, info.HighWatermark, 0, func(rec *log.Record) {
+	err = x.tail.Read(ctx, info.HighWatermark, func(rec *log.Record) {
 		x.hasScanned = true
 		x.addRecord(samsa.Record{Key: rec.Key, Value: rec.Value, Headers: rec.Headers})
 	})
+	if errors.Is(err, logread.ErrLogChanged) {
+		return x.refresh(ctx, plain, variant)
+	}
 	return x.full, err
 }
 
@@ -156,8 +159,12 @@ func (x *deadLetterIDIndex) add(id, fingerprint uint64) {
 }
 
 func (x *deadLetterIDIndex) reset() {
-	x.fingerprintByIDHash = make(map[uint64]uint64)
 	x.tail.Rewind()
+	x.discard()
+}
+
+func (x *deadLetterIDIndex) discard() {
+	x.fingerprintByIDHash = make(map[uint64]uint64)
 	x.hasScanned = false
 	x.builtAt = time.Now()
 	x.full = false

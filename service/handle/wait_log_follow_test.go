@@ -12,7 +12,7 @@ import (
 
 // follow returns a mirror of the fixture's wait log.
 func (f *openerFixture) follow() *followedLog {
-	l := &followedLog{tail: logread.NewTail(logread.Reader{Router: f.log.router, Topic: f.log.topic, ID: f.log.id})}
+	l := &followedLog{tail: &logread.Tail{Router: f.log.router, Topic: f.log.topic, ID: f.log.id}}
 	require.NoError(f, l.catchUp(f.Context(), 10))
 	return l
 }

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// mirrorRefreshInterval keeps the mirror of an idle log valid; see followedLog.mayHaveMissedTombstone.
+	// mirrorRefreshInterval keeps the mirror of an idle log valid if its leader does not report removed tombstones.
 	mirrorRefreshInterval = replayTimeout / 3
 	// mirrorRefusalDelay follows a failure that is likely to last.
 	mirrorRefusalDelay = time.Hour
@@ -169,7 +169,7 @@ func (b *waitLogStandby) updateLogs() {
 		owned := b.ownedPartitions(t.Config.Name)
 		for p := range partition.PartitionID(len(t.Partitions)) {
 			if id := (partition.ID{Topic: t.ID, Partition: p}); b.logs[id] == nil && !owned[p] {
-				tail := logread.NewTail(logread.Reader{Router: router, Topic: t.Config.Name, ID: id})
+				tail := &logread.Tail{Router: router, Topic: t.Config.Name, ID: id}
 				b.logs[id] = &standbyLog{followedLog: followedLog{tail: tail}, readAt: time.Now()}
 			}
 		}

@@ -16,8 +16,7 @@ func (c *collector) countLetters(ctx context.Context, group string, t *Topic) (l
 		n, _, err := read()
 		return n, err
 	}
-	known, _ := c.router.View.Topic(t.Config.Name)
-	return letterCounts.Get(c.client, known, t.Partitions[0].Start, t.Partitions[0].HighWatermark, read)
+	return letterCounts.Get(c.client, t.Config.Name, t.Partitions[0].Start, t.Partitions[0].HighWatermark, read)
 }
 
 // readLetterCount returns an error only if it has found no dead letter before it.

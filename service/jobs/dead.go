@@ -50,15 +50,14 @@ var deadCounts lettercount.Memo
 
 func (g *groupView) countDead(ctx context.Context, n *Counts) error {
 	name := topics.DeadLetterTopic(g.name)
-	topic, ok := g.lookUp(ctx, name)
-	if !ok {
+	if _, ok := g.lookUp(ctx, name); !ok {
 		return nil
 	}
 	start, end, err := g.bounds(ctx, name, 0)
 	if err != nil {
 		return err
 	}
-	count, err := deadCounts.Get(g.client, topic, start, end, func() (c lettercount.Count, complete bool, err error) {
+	count, err := deadCounts.Get(g.client, name, start, end, func() (c lettercount.Count, complete bool, err error) {
 		bytes := 0
 		err = g.scanDead(ctx, func(*samsa.Record) bool { return true }, func(_ ref, l handle.Letter) bool {
 			if c.More = c.Letters == maxDeadCounted || bytes > maxPageBytes; !c.More {

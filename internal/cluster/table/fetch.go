@@ -141,7 +141,7 @@ func (f *fetcher) publish(ctx context.Context) {
 	}
 	for i, c := range f.state.cursors {
 		if ok {
-			next.partitions[i] = c.progress
+			next.partitions[i] = progress{c.start, c.Next, c.epoch}
 		}
 		if next.err = cmp.Or(next.err, c.following.err); c.sweeping {
 			next.err = cmp.Or(next.err, c.sweep.err)
@@ -155,7 +155,7 @@ func (f *fetcher) publish(ctx context.Context) {
 func (f *fetcher) sendFetches(ctx context.Context) (retryAt time.Time) {
 	ids := make([]partition.ID, len(f.state.cursors))
 	for i, c := range f.state.cursors {
-		ids[i] = c.id
+		ids[i] = c.Source.ID
 	}
 	leaders, _ := f.router.Leaders(ids)
 	now, planned := time.Now(), make(map[streamID][]request)
@@ -194,9 +194,9 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 	req := partition.ReadRequest{MaxWaitMs: int32(fetchMaxWait.Milliseconds()), MinBytes: 1, MaxBytes: int32(s.Bytes())}
 	positions := make([]log.Offset, len(requests))
 	for i, r := range out.requests {
-		req.Partitions = append(req.Partitions, partition.ReadPartition{ID: r.cursor.id, Epoch: r.epoch, From: r.from, MaxBytes: req.MaxBytes})
+		req.Partitions = append(req.Partitions, partition.ReadPartition{ID: r.cursor.Source.ID, Epoch: r.epoch, From: r.from, MaxBytes: req.MaxBytes})
 		if !id.sweep {
-			positions[i] = r.cursor.position
+			positions[i] = r.cursor.Next
 		}
 		if r.cursor.needsPromptResponse() {
 			req.MaxWaitMs = 0
@@ -266,7 +266,7 @@ func (f *fetcher) handleFetch(done *fetch) {
 			c.interrupt()
 		}
 		if !errors.Is(err, errRetry) {
-			status.err = fmt.Errorf("partition %d, offset %d: %w", c.id.Partition, r.from, err)
+			status.err = fmt.Errorf("partition %d, offset %d: %w", c.Source.ID.Partition, r.from, err)
 		}
 		status.backoff = min(max(2*status.backoff, initialBackoff), maxBackoff)
 		status.retryAt = now.Add(status.backoff)
@@ -282,16 +282,9 @@ func (f *fetcher) handleAnswer(sweep bool, r request, a partition.ReadAnswer, da
 	case a.Code != partition.OK && a.Code != partition.OutOfRange:
 		return a.Code
 	}
-	var batches []log.Batch
-	for len(data) > 0 {
-		b, rest, err := log.SplitBatch(data)
-		if err == nil {
-			err = b.Check()
-		}
-		if err != nil {
-			return err
-		}
-		batches, data = append(batches, b), rest
+	batches, err := cluster.SplitBatches(data)
+	if err != nil {
+		return err
 	}
 	if sweep {
 		return f.state.handleSweepResponse(r, batches)

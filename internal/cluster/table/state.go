@@ -1,12 +1,13 @@
 package table
 
 import (
-	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/cluster/follow"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -69,7 +70,8 @@ func (s *state) setTopic(cluster partition.UUID, t partition.Topic, counts []int
 		c.beginRebuild()
 	}
 	for n := len(s.cursors); n < len(t.Partitions); n++ {
-		c := &cursor{id: partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)}, leaderEpoch: log.NoEpoch}
+		c := new(cursor)
+		c.SetSource(follow.Source{Cluster: cluster, ID: partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)}, Epoch: log.NoEpoch})
 		s.reload(c, 0)
 		s.cursors = append(s.cursors, c)
 	}
@@ -77,14 +79,15 @@ func (s *state) setTopic(cluster partition.UUID, t partition.Topic, counts []int
 
 // isCurrent reports whether c belongs to the current topic and cluster.
 func (s *state) isCurrent(c *cursor) bool {
-	return int(c.id.Partition) < len(s.cursors) && s.cursors[c.id.Partition] == c
+	return int(c.Source.ID.Partition) < len(s.cursors) && s.cursors[c.Source.ID.Partition] == c
 }
 
 // reload makes the partition's versions obsolete, and reads it again from start.
 func (s *state) reload(c *cursor, start log.Offset) {
 	s.lastMark++
 	c.mark, c.minMark, s.prune = s.lastMark, s.lastMark, true
-	c.start, c.position, c.empty = start, start, true
+	c.start = start
+	c.Restart(start)
 	c.rebuilding, c.suspect, c.sweeping = true, false, false
 	c.dropTarget()
 }
@@ -92,17 +95,15 @@ func (s *state) reload(c *cursor, start log.Offset) {
 // handleResponse applies the response to a request from nextRequest. Its code is OK or OutOfRange.
 func (s *state) handleResponse(now time.Time, r request, a partition.ReadAnswer, batches []log.Batch) error {
 	c := r.cursor
-	outOfRange := a.Start > r.from || a.HighWatermark < c.position
-	diverged := r.from < c.position && len(batches) > 0 && (batches[0].First() > r.from || batches[0].Epoch() != c.batchEpoch)
 	switch {
-	case outOfRange || diverged || !c.confirmed && a.Code == partition.OK && a.Start < c.start:
+	case c.HasDiverged(r.from, a, batches), !c.Confirmed && a.Code == partition.OK && a.Start < c.start:
 		s.reload(c, a.Start)
-		c.confirmed, c.epoch = true, r.epoch
+		c.epoch = r.epoch
 		return nil
-	case a.Code != partition.OK || r.from < c.position && len(batches) == 0:
+	case a.Code != partition.OK || r.from < c.Next && len(batches) == 0:
 		return errRetry
 	}
-	c.confirmed, c.epoch = true, r.epoch
+	c.Confirmed, c.epoch = true, r.epoch
 	maySetTarget := r.round == c.round
 	if a.Start > c.start {
 		c.start, s.prune = a.Start, true
@@ -114,7 +115,7 @@ func (s *state) handleResponse(now time.Time, r request, a partition.ReadAnswer,
 	if c.targetAt.IsZero() && maySetTarget {
 		c.target, c.targetAt = a.Stable(), r.sentAt
 	}
-	if !c.targetAt.IsZero() && c.position >= c.target {
+	if !c.targetAt.IsZero() && c.Next >= c.target {
 		s.caughtUp(c)
 	}
 	s.endSweepIfComplete(c)
@@ -124,49 +125,29 @@ func (s *state) handleResponse(now time.Time, r request, a partition.ReadAnswer,
 // applyBatches applies the records from the cursor's position on, and checks for gaps between them.
 func (s *state) applyBatches(now time.Time, r request, a partition.ReadAnswer, batches []log.Batch) error {
 	c := r.cursor
-	if c.empty { // a tombstone matters only if its value is read, which is from now on
-		c.currentAt = r.sentAt
-	}
-	// Each transaction leaves a gap. Without this check, a sweep would follow every interruption.
-	tombstonesIntact := a.RemovedKnown && a.Removed <= c.position
-	gapIsSuspect := !c.empty && !tombstonesIntact && c.mayHaveLostTombstones(now, cmp.Or(s.config.TombstoneRetention, partition.DefaultTombstoneRetention))
-	if gapIsSuspect {
+	suspect := c.GapsAreSuspect(now, a, s.config.TombstoneRetention)
+	if suspect {
 		c.beginRebuild() // also withhold the records before a possible gap
 	}
-	skipTo := func(offset log.Offset, epoch log.Epoch) {
-		if offset > c.position && gapIsSuspect {
-			c.suspectMissedTombstone()
-		}
-		c.position, c.batchEpoch = offset, epoch
+	rec := consume.Record{Topic: s.config.Name, TopicID: s.topic, Partition: c.Source.ID.Partition}
+	gap, err := c.Advance(r.sentAt, a, batches, math.MaxInt64, func(record *log.Record, epoch log.Epoch) {
+		rec.Record, rec.Epoch = *record, epoch
+		s.apply(c, &rec)
+	})
+	if suspect && gap {
+		c.suspectMissedTombstone()
 	}
-	for _, b := range batches {
-		if b.Next() <= c.position {
-			continue
-		}
-		rec := consume.Record{Topic: s.config.Name, TopicID: s.topic, Partition: c.id.Partition, Epoch: b.Epoch()}
-		for record, err := range b.Records() {
-			if err != nil {
-				return err
-			}
-			if record.Offset >= c.position {
-				skipTo(record.Offset, b.Epoch())
-				rec.Record = record
-				s.apply(c, &rec)
-				c.position, c.empty = record.Offset+1, false
-			}
-		}
-		skipTo(b.Next(), b.Epoch())
-	}
-	return nil
+	return err
 }
 
 // caughtUp starts a pending sweep, or ends the rebuild, when the cursor has reached its target.
 func (s *state) caughtUp(c *cursor) {
-	c.currentAt, c.targetAt = c.targetAt, time.Time{}
+	c.CaughtUp(c.targetAt)
+	c.targetAt = time.Time{}
 	if c.suspect {
 		s.lastMark++
 		c.mark, c.suspect = s.lastMark, false
-		c.sweeping, c.sweepPosition, c.sweepEnd = true, c.start, c.position
+		c.sweeping, c.sweepPosition, c.sweepEnd = true, c.start, c.Next
 	}
 	c.rebuilding = c.sweeping
 }
@@ -183,7 +164,7 @@ func (s *state) handleSweepResponse(r request, batches []log.Batch) error {
 			if err != nil {
 				return err
 			}
-			v := s.versions[string(rec.Key)].in(c.id.Partition)
+			v := s.versions[string(rec.Key)].in(c.Source.ID.Partition)
 			switch {
 			case v == nil || v.mark < c.minMark || rec.Offset >= c.sweepEnd:
 			case rec.Offset == v.offset:

@@ -129,6 +129,11 @@ var areas = []area{
 		},
 	},
 	{
+		name:     "follower",
+		critical: []string{"internal/cluster/follow/cursor.go", "service/internal/logread/tail.go"},
+		tests:    []string{"internal/cluster/follow", "service/internal/logread -test.run=Tail|Followers"},
+	},
+	{
 		name:  "state",
 		files: []string{"service/internal/keystate/*.go", "service/handle/state*.go", "service/state*.go"},
 		tests: []string{

@@ -90,7 +90,7 @@ var reverts = []overlay.Bug{
 		Edits: overlay.Replace("internal/transactor/loop_check.go", "t.loop.repeats(batch, site)", "false")},
 	{Name: "tables ignore a restore", Rules: "totals table progress",
 		Edits: overlay.Replace("internal/cluster/table/state.go", "if t.ID != s.topic || cluster != s.cluster {", // stale epochs would make Sync spin
-			"for _, c := range s.cursors { if cluster != s.cluster { c.epoch, c.leaderEpoch = 0, log.NoEpoch } }\nif s.cluster = cluster; t.ID != s.topic {")},
+			"for _, c := range s.cursors { if cluster != s.cluster { c.epoch, c.Source.Epoch = 0, log.NoEpoch } }\nif s.cluster = cluster; t.ID != s.topic {")},
 	{Name: "tables ignore tombstones of another key hash", Rules: "table", Seed: 2,
 		Edits: overlay.Replace("internal/cluster/table/placement.go", "case p.counts == nil:", "case true:\nreturn value == p.home(key)\ncase p.counts == nil:")},
 	{Name: "StartLatest skips restored records", Rules: "routing",

@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/internal/logread"
 )
 
 // ErrStale means that a store no longer matches its topic, and must be loaded again.
@@ -176,24 +177,11 @@ func (b *Binding) readAtOffset(ctx context.Context, s *Store, p samsa.PartitionI
 
 // fetch reads the record of a key at an offset. It fails with [ErrStale] if that is no longer there.
 func (b *Binding) fetch(ctx context.Context, p samsa.PartitionID, key string, at samsa.Offset) (samsa.Record, error) {
-	for {
-		batches, err := b.router.FetchBatches(ctx, b.State, partition.ID{Topic: b.state.ID, Partition: p}, at, 1)
-		switch {
-		case errors.Is(err, samsa.ErrOutOfRange):
-			return samsa.Record{}, ErrStale
-		case err != nil:
-			return samsa.Record{}, err
-		case len(batches) == 0: // an open transaction holds the record back
-			continue
-		}
-		for rec, err := range batches[0].Records() {
-			if err != nil {
-				return samsa.Record{}, err
-			}
-			if rec.Offset == at && string(rec.Key) == key {
-				return b.recordOf(p, rec.Key, rec), nil
-			}
-		}
+	l := logread.Reader{Router: b.router, Topic: b.State, ID: partition.ID{Topic: b.state.ID, Partition: p}}
+	var found samsa.Record
+	err := l.VisitAt(ctx, []samsa.Offset{at}, 1, func(rec *log.Record) { found = b.recordOf(p, rec.Key, *rec) })
+	if errors.Is(err, samsa.ErrOutOfRange) || err == nil && (found.Key == nil || string(found.Key) != key) {
 		return samsa.Record{}, ErrStale
 	}
+	return found, err
 }

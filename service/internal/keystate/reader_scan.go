@@ -4,57 +4,52 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/internal/logread"
 )
-
-// maxScanIdleTime is the time after which a scan starts over. Compaction may have removed tombstones that it has
-// not read, and their keys would take memory forever.
-const maxScanIdleTime = partition.DefaultTombstoneRetention
 
 // partitionScans gives a [Reader] the offset of each key, where the brokers have no index. It reads a partition
 // only when a key of it is requested. It is safe for concurrent use.
 type partitionScans struct {
-	cache *Cache // holds no values
-
-	mu          sync.Mutex // guards the fields below, and is held while a record is applied
+	mu          sync.Mutex
 	byPartition map[samsa.PartitionID]*partitionScan
 	closed      bool
 }
 
-// A partitionScan has the offsets of the keys in the log of one leader. Another leader may lack records, or still
-// have a value whose tombstone the scan has missed.
+// A partitionScan has the offsets of the keys in a partition.
 type partitionScan struct {
-	cluster, topic partition.UUID
-	epoch          samsa.Epoch
-	usedAt         time.Time
-	store          *Store
+	cache   *Cache       // counts the keys, and holds no values
+	started atomic.Int64 // the number of updates
 
-	lock chan struct{} // guards next
-	next samsa.Offset
+	lock      chan struct{} // guards the fields below
+	tail      logread.Tail
+	store     *Store
+	completed int64 // the number of the latest successful update
 }
-
-// errScanOutdated means that the log or its scan has changed during a read, which must start again.
-var errScanOutdated = errors.New("the scan is outdated")
 
 func newPartitionScans() *partitionScans {
-	return &partitionScans{cache: NewCache(func() int { return 0 }), byPartition: make(map[samsa.PartitionID]*partitionScan)}
+	return &partitionScans{byPartition: make(map[samsa.PartitionID]*partitionScan)}
 }
 
-func (s *partitionScans) keys() int64 {
-	keys, _, _ := s.cache.counts()
-	return keys
+func (s *partitionScans) keys() (total int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, scan := range s.byPartition {
+		keys, _, _ := scan.cache.counts()
+		total += keys
+	}
+	return total
 }
 
 func (s *partitionScans) dropAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p, scan := range s.byPartition {
-		scan.store.Close()
-		delete(s.byPartition, p)
-	}
+	clear(s.byPartition)
 }
 
 func (s *partitionScans) close() {
@@ -66,14 +61,15 @@ func (s *partitionScans) close() {
 
 // read returns the latest record of a key, unless that is a tombstone.
 func (s *partitionScans) read(ctx context.Context, b *Binding, p samsa.PartitionID, key string) (samsa.Record, error) {
+	scan, err := s.scanOf(b, p)
+	if err != nil {
+		return samsa.Record{}, err
+	}
 	// Compaction removes a record only for a later one. If the scan finds none, that was a tombstone, and is gone too.
 	var removed location
 	for {
-		at, err := s.locate(ctx, b, p, key)
-		switch {
-		case errors.Is(err, errScanOutdated):
-			continue
-		case err != nil || at.offset < 0 || at == removed:
+		at, err := scan.locate(ctx, key)
+		if err != nil || at.offset < 0 || at == removed {
 			return samsa.Record{}, err
 		}
 		if rec, err := b.fetch(ctx, p, key, at.offset); !errors.Is(err, ErrStale) {
@@ -83,99 +79,56 @@ func (s *partitionScans) read(ctx context.Context, b *Binding, p samsa.Partition
 	}
 }
 
-// A location is the offset of a key's value according to a scan. It is -1 if the key has none.
-type location struct {
-	scan   *partitionScan
-	offset samsa.Offset
-}
-
-// locate reads a partition up to its high watermark, and returns the location of a key.
-func (s *partitionScans) locate(ctx context.Context, b *Binding, p samsa.PartitionID, key string) (location, error) {
-	clusterID := b.router.View.Cluster()
-	id, info, err := b.router.LatestInfo(ctx, b.State, p)
-	if err != nil {
-		return location{}, err
-	}
-	if id.Topic != b.state.ID {
-		return location{}, partition.TopicDeleted
-	}
-	scan, err := s.scanOf(clusterID, id, info.Epoch, time.Now())
-	if err != nil {
-		return location{}, err
-	}
-	if err := s.advance(ctx, b, p, scan, info); err != nil {
-		return location{}, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byPartition[p] != scan {
-		return location{}, errScanOutdated
-	}
-	if rec, isAbsent := scan.store.Get(key); !isAbsent {
-		return location{scan, rec.Offset}, nil
-	}
-	return location{scan, -1}, nil
-}
-
-// scanOf returns the scan for a leader of a partition, and drops one that is outdated.
-func (s *partitionScans) scanOf(clusterID partition.UUID, id partition.ID, epoch samsa.Epoch, now time.Time) (*partitionScan, error) {
+func (s *partitionScans) scanOf(b *Binding, p samsa.PartitionID) (*partitionScan, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, samsa.ErrClosed
 	}
-	scan := s.byPartition[id.Partition]
-	if scan != nil && (scan.cluster != clusterID || scan.topic != id.Topic || scan.epoch != epoch || now.Sub(scan.usedAt) > maxScanIdleTime) {
-		scan.store.Close()
-		scan = nil
+	id := partition.ID{Topic: b.state.ID, Partition: p}
+	if scan := s.byPartition[p]; scan == nil || scan.tail.ID != id { // a tail does not change its ID
+		cache := NewCache(func() int { return 0 })
+		tail := logread.Tail{Router: b.router, Topic: b.State, ID: id, Latest: true}
+		s.byPartition[p] = &partitionScan{cache: cache, lock: make(chan struct{}, 1), tail: tail, store: cache.NewStore()}
 	}
-	if scan == nil {
-		scan = &partitionScan{cluster: clusterID, topic: id.Topic, epoch: epoch, store: s.cache.NewStore(), lock: make(chan struct{}, 1)}
-		s.byPartition[id.Partition] = scan
-	}
-	scan.usedAt = now
-	return scan, nil
+	return s.byPartition[p], nil
 }
 
-// advance continues a scan up to the high watermark. After an error, it keeps its progress.
-func (s *partitionScans) advance(ctx context.Context, b *Binding, p samsa.PartitionID, scan *partitionScan, info partition.InfoResponse) error {
+// A location is the offset of a key's value according to a store. It is -1 if the key has none.
+type location struct {
+	store  *Store
+	offset samsa.Offset
+}
+
+// locate reads the partition up to its high watermark, and returns the location of a key.
+func (s *partitionScan) locate(ctx context.Context, key string) (location, error) {
+	earlier := s.started.Load()
 	select {
-	case scan.lock <- struct{}{}:
-		defer func() { <-scan.lock }()
+	case s.lock <- struct{}{}:
+		defer func() { <-s.lock }()
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return location{}, context.Cause(ctx)
 	}
-	if scan.next = max(scan.next, info.Start); scan.next >= info.HighWatermark {
-		return nil
-	}
-	for rec, err := range b.router.Range(ctx, b.State, p, scan.next, info.HighWatermark) {
-		if errors.Is(err, samsa.ErrOutOfRange) { // the log has changed since info
-			return errScanOutdated
-		} else if err != nil {
-			return err
+	if s.completed <= earlier { // concurrent reads share an update that began after all of them
+		number := s.started.Add(1)
+		if _, err := s.tail.Update(ctx, logread.HighWatermark, s.discard, s.apply); err != nil {
+			return location{}, err
 		}
-		if !s.apply(p, scan, rec.Key, rec.Value != nil, rec.Offset) {
-			return errScanOutdated
-		}
-		scan.next = rec.Offset + 1
+		s.completed = number
 	}
-	scan.next = info.HighWatermark
-	return nil
+	if rec, isAbsent := s.store.Get(key); !isAbsent {
+		return location{s.store, rec.Offset}, nil
+	}
+	return location{s.store, -1}, nil
 }
 
-// apply adds a record to a scan. It reports false if the scan has been dropped.
-func (s *partitionScans) apply(p samsa.PartitionID, scan *partitionScan, key []byte, hasValue bool, offset samsa.Offset) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byPartition[p] != scan {
-		return false
+func (s *partitionScan) discard() {
+	s.store.Close()
+	s.store = s.cache.NewStore()
+}
+
+func (s *partitionScan) apply(rec *log.Record) {
+	if !IsReserved(string(rec.Key)) {
+		s.store.Apply(time.Time{}, samsa.Record{Key: rec.Key, Value: rec.Value[:0], Offset: rec.Offset}) // a nil value stays nil
 	}
-	rec := samsa.Record{Key: key, Offset: offset}
-	if hasValue {
-		rec.Value = []byte{}
-	}
-	if !IsReserved(string(key)) {
-		scan.store.Apply(time.Time{}, rec)
-	}
-	return true
 }

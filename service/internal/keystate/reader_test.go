@@ -3,11 +3,13 @@ package keystate
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
@@ -128,6 +130,41 @@ func TestReaderForgetsAKeyWhoseTombstoneItHasMissed(t *testing.T) {
 		f.cluster.RunCleanup(f.T, "totals", 48*time.Hour)
 		f.requireValue(nil, "a")
 		f.requireValue([]byte("2"), readerKeys[2:]...)
+	})
+}
+
+func TestReaderWithoutIndexReleasesKeysWhoseTombstonesHaveExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newReaderFixture(t, statetest.OldClusterDir(t))
+		settings := samsa.TopicConfig{Name: "totals", MaxCompactionLag: time.Minute, TombstoneRetention: time.Minute}
+		require.NoError(t, f.client.AlterTopic(t.Context(), settings))
+		f.write([]byte("1"), readerKeys...)
+		f.requireValue([]byte("1"), readerKeys...)
+		f.write(nil, readerKeys[1:]...)
+		time.Sleep(time.Hour)
+		f.requireValue(nil, readerKeys[1:]...)
+		require.EqualValues(t, 1, f.reader.scans.keys())
+	})
+}
+
+func TestReaderDoesNotSerializeConcurrentReads(t *testing.T) {
+	withReader(t, func(f *readerFixture) {
+		const delay = 10 * time.Millisecond
+		f.write([]byte("1"), "a")
+		f.requireValue([]byte("1"), "a")
+		f.write([]byte("2"), "a")
+		f.cluster.Delay(0, 1, delay)
+		began := time.Now()
+		var reads sync.WaitGroup
+		for range 100 {
+			reads.Go(func() {
+				rec, err := f.reader.Get(f.Context(), "a")
+				assert.NoError(f, err)
+				assert.Equal(f, "2", string(rec.Value))
+			})
+		}
+		reads.Wait()
+		require.Less(f, time.Since(began), 20*delay)
 	})
 }
 

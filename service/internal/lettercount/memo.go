@@ -7,7 +7,8 @@ import (
 	"weak"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/internal/cluster/follow"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 const maxTopics = 10_000
@@ -27,7 +28,7 @@ type Memo struct {
 // A key includes the client, because another one may not be allowed to read the topic.
 type key struct {
 	client weak.Pointer[samsa.Client]
-	topic  partition.UUID
+	topic  string
 }
 
 type entry struct {
@@ -36,18 +37,15 @@ type entry struct {
 }
 
 type extent struct {
-	epoch      samsa.Epoch
+	source     follow.Source
 	start, end samsa.Offset
 }
 
 // Get returns the count of a topic whose log has the given bounds. It calls read unless it has one for them, and keeps
 // the result if that is complete.
-func (m *Memo) Get(client *samsa.Client, t partition.Topic, start, end samsa.Offset, read func() (_ Count, complete bool, _ error)) (Count, error) {
-	if len(t.Partitions) == 0 {
-		count, _, err := read()
-		return count, err
-	}
-	k, current := key{weak.Make(client), t.ID}, extent{t.Partitions[0].Epoch, start, end}
+func (m *Memo) Get(client *samsa.Client, topic string, start, end samsa.Offset, read func() (_ Count, complete bool, _ error)) (Count, error) {
+	source := unexported.Router(client).Source(topic, 0)
+	k, current := key{weak.Make(client), topic}, extent{source, start, end}
 	m.mu.Lock()
 	known, ok := m.latest[k]
 	m.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package logread reads the compacted partitions in which a service keeps its jobs. Their owners have only an
-// index of offsets in memory.
+// Package logread reads the compacted partitions in which a service keeps its jobs, states and dead letters.
+// Their readers have only an index of offsets in memory.
 //
-// A [Reader] reads in sequence, or a single record. A [ReadAhead] reads many records in another order than that
-// of the log. A [Tail] and [AwaitRecords] let the next owner of a partition build its index in advance.
+// A [Reader] reads in sequence, or at given offsets. A [ReadAhead] reads many records in another order than that
+// of the log. A [Tail] and [AwaitRecords] keep an index up to date.
 package logread

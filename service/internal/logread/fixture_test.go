@@ -19,6 +19,7 @@ const valueBytes = 500
 // A fixture is one broker with a topic, and a reader on a dialled client.
 type fixture struct {
 	*require.Assertions
+	t       *testing.T
 	ctx     context.Context
 	cluster *samsatest.Cluster
 	client  *samsa.Client
@@ -29,7 +30,7 @@ func run(t *testing.T, cfg samsa.TopicConfig, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg.Name = "table"
 		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Topics: []samsa.TopicConfig{cfg}})
-		f := &fixture{Assertions: require.New(t), ctx: t.Context(), cluster: c, client: c.Client()}
+		f := &fixture{Assertions: require.New(t), t: t, ctx: t.Context(), cluster: c, client: c.Client()}
 		router := unexported.Router(f.client)
 		id, err := router.ResolvePartition(f.ctx, cfg.Name, 0)
 		f.NoError(err)

@@ -25,8 +25,7 @@ type Reader struct {
 	Router *cluster.Router
 	Topic  string
 	ID     partition.ID
-	Epoch  log.Epoch    // of the latest record that Fetch has yielded
-	cached []log.Record // the rest of the batch that RecordAt has last fetched
+	Epoch  log.Epoch // of the latest record that Fetch has yielded
 }
 
 // Fetch yields the records of one fetch, and advances *next past each that the loop accepts. At the stable
@@ -68,22 +67,27 @@ func (l *Reader) Scan(ctx context.Context, from, to log.Offset, visit func(*log.
 	return nil
 }
 
-// RecordAt returns the record at an offset. It does not keep the batch in memory.
-func (l *Reader) RecordAt(ctx context.Context, offset log.Offset) (log.Record, error) {
-	for next := offset; ; {
-		if i, ok := slices.BinarySearchFunc(l.cached, offset, func(r log.Record, o log.Offset) int { return cmp.Compare(r.Offset, o) }); ok {
-			return detach(&l.cached[i]), nil
-		} else if next > offset {
-			return log.Record{}, l.compacted(offset)
-		}
-		l.cached = slices.Delete(l.cached, 0, len(l.cached))
-		for rec, err := range l.Fetch(ctx, &next, 1) {
+// VisitAt visits the records at some offsets in ascending order, and skips those that compaction has removed.
+// It reads at most one batch or maxBytes beyond each. A record's data refers to its batch.
+func (l *Reader) VisitAt(ctx context.Context, offsets []log.Offset, maxBytes int32, visit func(*log.Record)) error {
+	offsets = slices.Sorted(slices.Values(offsets))
+	for len(offsets) > 0 {
+		next := offsets[0]
+		for rec, err := range l.Fetch(ctx, &next, maxBytes) {
 			if err != nil {
-				return log.Record{}, err
+				return err
 			}
-			l.cached = append(l.cached, *rec)
+			if _, wanted := slices.BinarySearch(offsets, rec.Offset); wanted {
+				visit(rec)
+			}
+			if rec.Offset >= offsets[len(offsets)-1] {
+				return nil
+			}
 		}
+		passed, _ := slices.BinarySearch(offsets, next)
+		offsets = offsets[passed:]
 	}
+	return nil
 }
 
 // batchAt returns the first batch that reaches an offset.

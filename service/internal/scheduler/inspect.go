@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -75,13 +76,14 @@ func VisitFirst(ctx context.Context, client *samsa.Client, topic string, limit i
 			_ = index.Replay(0, rec.Offset, jobtable.Key(rec.Key), rec.Value) // the owner reports malformed entries
 		}
 	}
-	if err := s.visit(ctx, known, add); err != nil {
+	if err := s.table.VisitAt(ctx, known, 1, add); err != nil {
 		return err
 	}
 	if err := s.table.Scan(ctx, from, s.end, add); err != nil {
 		return err
 	}
-	return s.visit(ctx, index.Upcoming(limit), func(rec *log.Record) {
+	return s.table.VisitAt(ctx, index.Upcoming(limit), 1, func(rec *log.Record) {
+		rec.Value = bytes.Clone(rec.Value) // or the job would retain its batch
 		if job, ok := s.jobOf(rec); ok {
 			visit(job)
 		}
@@ -126,18 +128,6 @@ func openSnapshot(ctx context.Context, router *cluster.Router, n names) (s snaps
 		s.checkpoint, err = jobtable.DecodeCheckpoint(rec.Value)
 	}
 	return s, err
-}
-
-// visit reads the records at sorted offsets. It skips those that have been overwritten and compacted since.
-func (s snapshot) visit(ctx context.Context, offsets []samsa.Offset, do func(*log.Record)) error {
-	for _, offset := range offsets {
-		if rec, err := s.table.RecordAt(ctx, offset); err == nil {
-			do(&rec)
-		} else if !errors.Is(err, logread.ErrCompacted) {
-			return err
-		}
-	}
-	return nil
 }
 
 func (s snapshot) jobOf(rec *log.Record) (Job, bool) {

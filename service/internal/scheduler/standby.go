@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -63,8 +64,8 @@ func (c *candidate) startStandby(ctx context.Context, ids topicIDs) *standby {
 	if c.service.isTemporary() {
 		return nil
 	}
-	table := logread.Reader{Router: c.service.router, Topic: c.table, ID: partition.ID{Topic: ids.table}}
-	s := &standby{service: c.service, tail: logread.NewTail(table), loaded: make(chan struct{})}
+	tail := &logread.Tail{Router: c.service.router, Topic: c.table, ID: partition.ID{Topic: ids.table}}
+	s := &standby{service: c.service, tail: tail, loaded: make(chan struct{})}
 	s.running.start(ctx, s.follow)
 	return s
 }
@@ -130,34 +131,21 @@ func (s *standby) load(ctx context.Context) error {
 }
 
 func (s *standby) catchUp(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	info, continues, err := s.tail.Resume(ctx)
-	if err != nil {
-		return err
-	}
-	if !continues {
-		s.discard()
-	}
-	return s.read(ctx, info.Stable())
-}
-
-func (s *standby) read(ctx context.Context, end samsa.Offset) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	err := s.tail.Read(ctx, end, 0, func(rec *log.Record) {
-		now := s.service.now().UnixMilli()
-		s.malformed.add(rec.Offset, s.apply(now, rec))
-		s.hadSlowClock = s.hadSlowClock || rec.Timestamp > now+maxStandbyClockLag.Milliseconds()
+	_, err := s.tail.Update(ctx, partition.InfoResponse.Stable, s.discard, func(rec *log.Record) {
+		s.visit(rec)
 		if !s.charge(s.index.Len()) {
 			fail(errStandbyTooLarge)
 		}
 	})
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (s *standby) visit(rec *log.Record) {
+	now := s.service.now().UnixMilli()
+	s.malformed.add(rec.Offset, s.apply(now, rec))
+	s.hadSlowClock = s.hadSlowClock || rec.Timestamp > now+maxStandbyClockLag.Milliseconds()
 }
 
 func (s *standby) discard() {
@@ -181,10 +169,10 @@ func (s *standby) finish(ctx context.Context, end samsa.Offset) (state tableStat
 		return state, malformed, false
 	}
 	defer s.discard()
-	if _, continues, err := s.tail.Resume(ctx); err != nil || !continues || s.read(ctx, end) != nil {
+	if _, continues, err := s.tail.Resume(ctx); err != nil || !continues || s.tail.Read(ctx, end, s.visit) != nil {
 		return state, malformed, false
 	}
-	// If compaction has removed a tombstone before the standby could read it, the index has too many IDs.
+	// The count is an independent check of the index against the former owner's.
 	if s.hadSlowClock || int64(s.index.Len()) != s.checkpoint.IDs {
 		return state, malformed, false
 	}

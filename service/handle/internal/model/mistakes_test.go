@@ -56,7 +56,7 @@ var mistakes = []overlay.Bug{
 	{Name: "a held commit follows a transaction", Rules: "once", Test: "HeldCommit",
 		Edits: replace("commit_gate.go", "g.held = nil // it is older", "// it is older")},
 	{Name: "a new owner does not read the entries that its mirror lacks", Rules: "once order stalled",
-		Edits: replace("wait_log_follow.go", "f.tail.Read(ctx, end, 0, f.apply) == nil && ", "")},
+		Edits: replace("wait_log_follow.go", " && f.tail.Read(ctx, end, f.apply) == nil", "")},
 	{Name: "a mirror ignores tombstones", Rules: "once order",
 		Edits: overlay.Replace("service/internal/backlog/mirror.go", "m.jobs.remove(e.At)", "")},
 	{Name: "a commit overwrites a later value in memory", Rules: "exact", Flags: searchState,
