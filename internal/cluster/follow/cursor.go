@@ -41,7 +41,7 @@ type Cursor struct {
 
 // Restart moves the cursor to an offset, and forgets the records read.
 func (c *Cursor) Restart(offset log.Offset) {
-	*c = Cursor{Source: c.Source, Next: offset, Confirmed: true}
+	*c = Cursor{Source: c.Source, Next: offset, Confirmed: true, lastOffset: -1}
 }
 
 // SetSource interrupts the cursor for another leader, and restarts it for another topic or cluster.
@@ -72,7 +72,7 @@ func (c *Cursor) HasDiverged(from log.Offset, a partition.ReadAnswer, batches []
 		return false
 	}
 	for rec, err := range batches[0].Records() { // epochs repeat if a disk is rolled back
-		if err == nil && c.HasRead && rec.Offset == c.lastOffset && rec.Timestamp != c.lastTimestamp {
+		if err == nil && rec.Offset == c.lastOffset && rec.Timestamp != c.lastTimestamp {
 			return true
 		}
 	}

@@ -3,6 +3,7 @@ package follow_test
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,16 +11,17 @@ import (
 
 	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/cluster/follow"
+	"github.com/samsalog/samsa/internal/test/steptime"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
 var began = time.Unix(1e9, 0)
 
-// batch returns one batch of two records.
+// batch returns one batch of two records. The timestamp is that of the second.
 func batch(first log.Offset, epoch log.Epoch, timestamp int64) []log.Batch {
 	var builder log.Builder
-	builder.Append(timestamp, []byte("a"), nil, nil)
+	builder.Append(0, []byte("a"), nil, nil)
 	builder.Append(timestamp, []byte("b"), nil, nil)
 	b := builder.Build()
 	binary.BigEndian.PutUint64(b[batchheader.BaseOffsetPos:], uint64(first))
@@ -27,10 +29,18 @@ func batch(first log.Offset, epoch log.Epoch, timestamp int64) []log.Batch {
 	return []log.Batch{b}
 }
 
+// filler returns a batch whose two records compaction has removed.
+func filler(first log.Offset, epoch log.Epoch) []log.Batch {
+	b := batch(first, epoch, 0)[0][:log.BatchOverhead]
+	batchheader.MakeFiller(b)
+	return []log.Batch{b}
+}
+
 // cursorAt12 has read the offsets 10 and 11 of epoch 3, from a log without tombstones below 20.
 func cursorAt12(t *testing.T) *follow.Cursor {
 	c := new(follow.Cursor)
 	c.Restart(10)
+	c.CaughtUp(began) // with an empty log, which does not count
 	_, err := c.Advance(began, removedBelow(20), batch(10, 3, 1), math.MaxInt64, func(*log.Record, log.Epoch) {})
 	require.NoError(t, err)
 	return c
@@ -64,14 +74,15 @@ func TestCursorDetectsDivergedLog(t *testing.T) {
 		batches          []log.Batch
 		want             bool
 	}{
-		"same batch":              {11, 11, 12, batch(10, 3, 1), false},
-		"no batch yet":            {11, 0, 12, nil, false},
-		"next batch, new epoch":   {12, 12, 14, batch(12, 4, 2), false},
-		"unread records deleted":  {12, 13, 14, nil, true},
-		"truncated":               {12, 0, 11, nil, true},
-		"truncated and regrown":   {11, 0, 14, batch(10, 4, 1), true},
-		"rolled back and regrown": {11, 0, 14, batch(10, 3, 2), true},
-		"last batch removed":      {11, 0, 14, batch(12, 3, 1), true},
+		"same batch":                  {11, 11, 12, batch(10, 3, 1), false},
+		"batch begins at last offset": {11, 0, 13, filler(11, 3), false},
+		"no batch yet":                {11, 0, 12, nil, false},
+		"next batch, new epoch":       {12, 12, 14, batch(12, 4, 2), false},
+		"unread records deleted":      {12, 13, 14, nil, true},
+		"truncated":                   {12, 0, 11, nil, true},
+		"truncated and regrown":       {11, 0, 14, batch(10, 4, 1), true},
+		"rolled back and regrown":     {11, 0, 14, batch(10, 3, 2), true},
+		"last batch removed":          {11, 0, 14, batch(12, 3, 1), true},
 	} {
 		bounds := partition.ReadAnswer{Start: tt.start, HighWatermark: tt.end}
 		require.Equal(t, tt.want, cursorAt12(t).HasDiverged(tt.from, bounds, tt.batches), name)
@@ -125,7 +136,7 @@ func TestCursorVisitsUnreadRecordsAndReportsGaps(t *testing.T) {
 	} {
 		c := cursorAt12(t)
 		var visited []log.Offset
-		gap, err := c.Advance(began, removedBelow(0), batch(tt.first, 3, 1), tt.end, func(rec *log.Record, _ log.Epoch) {
+		gap, err := c.Advance(began, removedBelow(0), slices.Concat(batch(6, 3, 1), batch(tt.first, 3, 1)), tt.end, func(rec *log.Record, _ log.Epoch) {
 			visited = append(visited, rec.Offset)
 		})
 		require.NoError(t, err)
@@ -133,4 +144,21 @@ func TestCursorVisitsUnreadRecordsAndReportsGaps(t *testing.T) {
 		require.Equal(t, tt.gap, gap, tt)
 		require.Equal(t, tt.next, c.Next, tt)
 	}
+}
+
+func TestCursorIgnoresBatchesBeyondEnd(t *testing.T) {
+	c := cursorAt12(t)
+	_, err := c.Advance(began, removedBelow(0), slices.Concat(filler(12, 3), filler(14, 3), batch(16, 4, 1)), 16, nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 16, c.Next)
+	require.False(t, c.HasDiverged(15, partition.ReadAnswer{HighWatermark: 18}, filler(14, 3)))
+}
+
+func TestCursorSuspectsGapsByEitherClock(t *testing.T) {
+	c, now := cursorAt12(t), time.Now()
+	c.CaughtUp(now)
+	suspended := steptime.Step(now, time.Hour)
+	setBack := steptime.Step(now.Add(time.Hour), -time.Hour)
+	require.True(t, c.GapsAreSuspect(suspended, partition.ReadAnswer{}, time.Hour))
+	require.True(t, c.GapsAreSuspect(setBack, partition.ReadAnswer{}, time.Hour))
 }

@@ -11,6 +11,8 @@ import (
 )
 
 // BenchmarkOpenTable loads 50,000 keys, or a million with SAMSA_TESTS=full.
+//
+//	go test ./internal/cluster/table -run - -bench OpenTable
 func BenchmarkOpenTable(b *testing.B) {
 	keys, ctx := sample.Of(1_000_000), b.Context()
 	broker, err := samsa.Open(ctx, samsa.Config{})

@@ -37,6 +37,7 @@ type model struct {
 	writes  int
 	history []string
 
+	link    link
 	table   *samsa.Table[int]
 	tail    Tail
 	summary map[string]string
@@ -47,6 +48,7 @@ func TestFollowersAgreeWithModel(t *testing.T) {
 	sample.Seeds(t, 0, sample.Of(60), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			m := newModel(t, int64(seed))
+			m.link.hidesRemoved.Store(seed%2 == 1)
 			for range 60 {
 				m.change()
 				if m.rng.Intn(5) == 0 {
@@ -63,7 +65,8 @@ func newModel(t *testing.T, seed int64) *model {
 	t.Cleanup(func() { require.NoError(t, m.broker.Close()) })
 	require.NoError(t, m.broker.Client().CreateTopic(t.Context(), modelTopic))
 	m.backUp()
-	client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"a"}, Transport: m.network})
+	m.link.network = m.network
+	client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"a"}, Transport: &m.link})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, client.Close()) })
 	m.tail = Tail{Router: unexported.Router(client), Topic: modelTopic.Name}
@@ -86,9 +89,13 @@ func (m *model) backUp() {
 }
 
 func (m *model) change() {
-	ctx, admin := m.Context(), m.broker.Client()
 	kinds := []string{"write", "write", "write", "write", "write", "expire", "expire", "truncate", "restart", "back up", "restore", "recreate"}
-	kind := kinds[m.rng.Intn(len(kinds))]
+	m.do(kinds[m.rng.Intn(len(kinds))])
+	m.write(m.rng.Intn(6))
+}
+
+func (m *model) do(kind string) {
+	ctx, admin := m.Context(), m.broker.Client()
 	m.history = append(m.history, kind)
 	switch kind {
 	case "expire":
@@ -115,7 +122,6 @@ func (m *model) change() {
 		require.NoError(m, admin.DeleteTopic(ctx, modelTopic.Name))
 		require.NoError(m, admin.CreateTopic(ctx, modelTopic))
 	}
-	m.write(m.rng.Intn(6))
 }
 
 // write appends n values and tombstones. Some keys are rare, so that they hold back the start of the log.

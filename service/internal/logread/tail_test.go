@@ -142,6 +142,18 @@ func TestTailCompletesFirstReadThatMayHaveMissedTombstone(t *testing.T) {
 	}
 }
 
+func TestTailRepeatsRecordsAfterSeekBack(t *testing.T) {
+	run(t, samsa.TopicConfig{}, func(f *fixture) {
+		tail, keys := f.newTail(), ""
+		f.write(0, 5)
+		f.catchUp(tail)
+		tail.SeekBack(2)
+		f.NoError(tail.Read(f.ctx, 5, func(rec *log.Record) { keys += string(rec.Key) }))
+		f.Equal("234", keys)
+		f.requireCatchUp(tail, true, "")
+	})
+}
+
 func TestTailWithTopicIDFailsAfterRecreation(t *testing.T) {
 	run(t, samsa.TopicConfig{}, func(f *fixture) {
 		f.NoError(f.client.DeleteTopic(f.ctx, f.log.Topic))
