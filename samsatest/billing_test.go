@@ -53,6 +53,9 @@ func TestServiceMayBeStartedWithGoStatement(t *testing.T) {
 	})
 }
 
+// BenchmarkBilling measures a test of a small service, from its start to its cleanup.
+//
+//	go test ./samsatest -run - -bench Billing
 func BenchmarkBilling(b *testing.B) {
 	for b.Loop() {
 		t := &recordingT{TB: b}

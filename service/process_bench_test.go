@@ -62,6 +62,8 @@ func (r *backlogRun) finish() float64 {
 }
 
 // BenchmarkProcess compares a process with two inputs to a handler with state, on a backlog with ten records per key.
+//
+//	go test ./service -run - -bench 'Process$' -benchtime 3x -process.records 500000
 func BenchmarkProcess(b *testing.B) {
 	var state, process float64
 	for b.Loop() {
@@ -83,6 +85,9 @@ func BenchmarkProcess(b *testing.B) {
 }
 
 // BenchmarkTimerMemory compares the heap of a process in which each key has nothing, a timer or a job.
+// A timer and a job take about 120 B each. Without the index by key, each key of the state takes 115 B more.
+//
+//	go test ./service -run - -bench TimerMemory -benchtime 1x -process.records 1000000
 func BenchmarkTimerMemory(b *testing.B) {
 	heapWith := func(group string, extra func(context.Context, *App, rideRequest) error) float64 {
 		r := newBacklogRun(b, *benchRecords, benchFirst)

@@ -10,7 +10,7 @@
 //   - handlers: a pool of workers that handles a backlog of records
 //   - chain: three handlers in a row that pass each ride on exactly once, in one App and in three
 //   - transactions: producers that commit transactions over three partitions, with franz-go
-//   - share: the workers of a share group, with franz-go
+//   - share: the workers of a share group on batches of 16 KiB, with franz-go
 //   - unsynced: one producer and one consumer, and no system waits for an fsync
 //
 // The systems under test are:

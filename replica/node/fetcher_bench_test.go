@@ -124,6 +124,8 @@ func BenchmarkFirstRecord(b *testing.B) {
 }
 
 // BenchmarkIdle measures the resource usage of an idle cluster.
+//
+//	go test ./replica/node -run - -bench Idle
 func BenchmarkIdle(b *testing.B) {
 	for _, partitions := range []int{10, 2000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {

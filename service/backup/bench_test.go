@@ -22,6 +22,7 @@ import (
 
 // BenchmarkTransfer backs up and restores b.N MiB in records of 1 KiB. It reports the speeds relative to
 // a synced copy of the segment files, and the peak growth of the process, which includes the broker.
+// A restore reads the archive twice, because it verifies it first. The disk needs space for three times b.N MiB.
 //
 //	go test ./service/backup -run '^$' -bench Transfer -benchtime 1024x
 func BenchmarkTransfer(b *testing.B) {

@@ -28,6 +28,8 @@ import (
 //	due-late-max-ms  how late 1,000 scheduled records start that are due within a second
 //	restart-ms       the time from closing the broker until every partition has handled a record
 //	peak-heap-MiB    the largest heap of the process, garbage and broker included, once all are sent
+//
+//	go test ./service/handle -run - -bench Waiting -benchtime 1000000x
 func BenchmarkWaiting(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the default, which TestMain has changed
 	for _, name := range []string{"scheduled", "postponed"} {

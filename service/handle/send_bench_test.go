@@ -18,6 +18,8 @@ import (
 // BenchmarkOutput measures handlers that copy a backlog of b.N records of 100 bytes to another topic,
 // until all output is stored. "producer" waits for each record, as a handler must if it is to lose none.
 // "producer-batch" does so once for each batch.
+//
+//	go test ./service/handle -run - -bench Output -benchtime 200000x -count 3
 func BenchmarkOutput(b *testing.B) {
 	for _, bc := range []struct {
 		name    string

@@ -14,6 +14,8 @@ import (
 
 // BenchmarkHotKey measures a handler that adds up a backlog of b.N orders with one key, in a variable or in
 // state, until its progress is committed.
+//
+//	go test ./service/handle -run - -bench HotKey -benchtime 500000x -count 3
 func BenchmarkHotKey(b *testing.B) {
 	type order struct {
 		ID, Item string

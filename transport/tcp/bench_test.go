@@ -33,6 +33,9 @@ func benchCall(b *testing.B, handler transport.Handler, req transport.Frame) {
 	}
 }
 
+// BenchmarkAnswerOf1MiB measures the throughput of large responses over loopback, without TLS.
+//
+//	go test ./transport/tcp -run - -bench AnswerOf1MiB -benchtime 3000x -count 3
 func BenchmarkAnswerOf1MiB(b *testing.B) {
 	resp := transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 1<<20)}}
 	b.SetBytes(1 << 20)
@@ -40,6 +43,8 @@ func BenchmarkAnswerOf1MiB(b *testing.B) {
 }
 
 // BenchmarkTLS measures the calls of waiting producers, of a streaming producer, and of a consumer.
+//
+//	go test ./transport/tcp -run - -bench TLS
 func BenchmarkTLS(b *testing.B) {
 	for _, tt := range []struct {
 		name                                 string
@@ -147,6 +152,8 @@ func reportMedianRatio(b *testing.B, first string, base []float64, second string
 // MiB responses.
 //
 // The target is at most ten times the duration of the call alone.
+//
+//	go test ./transport/tcp -run - -bench BesideBulk -benchtime 5x
 func BenchmarkHeartbeatBesideBulk(b *testing.B) {
 	benchUnderLoad(b, 50, 10, func(tr *TCP, at transport.Addr) func() {
 		n := joinNode(b, tr, "", nil)
@@ -178,6 +185,8 @@ func BenchmarkHeartbeatBesideBulk(b *testing.B) {
 // connections to the port, and keeps opening more that send invalid data.
 //
 // The target is at most twice the p99 of the call alone.
+//
+//	go test ./transport/tcp -run - -bench BesideStrangers -benchtime 5x
 func BenchmarkBesideStrangers(b *testing.B) {
 	benchUnderLoad(b, 99, 2, func(_ *TCP, at transport.Addr) (stop func()) {
 		return startHelperProcess(b, "strangers", string(at))
@@ -189,6 +198,8 @@ func BenchmarkBesideStrangers(b *testing.B) {
 //
 // The target is at most twice the time of the socket. On Linux without TLS, a call wakes no more
 // goroutines than the socket does. With TLS, and on other systems, it wakes two more.
+//
+//	go test ./transport/tcp -run - -bench SmallCall -benchtime 12x
 func BenchmarkSmallCall(b *testing.B) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)

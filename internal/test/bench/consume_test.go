@@ -74,6 +74,8 @@ func cpuTime() time.Duration {
 // BenchmarkFirst creates an in-memory topic and sends the first record to each of its partitions.
 // It reports the elapsed time and CPU time of the sends, and the bytes allocated per record. On a
 // busy machine, the minimum CPU time is the most reliable figure.
+//
+//	go test ./internal/test/bench -run - -bench First/5000 -benchtime 20x
 func BenchmarkFirst(b *testing.B) {
 	for _, partitions := range []int{1000, 5000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {

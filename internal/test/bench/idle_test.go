@@ -26,6 +26,8 @@ var measureIdle = flag.Bool("idle", false, "measure the cost of idle virtual tim
 //
 // A backup costs the most, because it prunes hourly for a week after each change, which includes
 // expiry and its own pruning.
+//
+//	go test ./internal/test/bench -run IdleVirtualTime -v -idle
 func TestIdleVirtualTime(t *testing.T) {
 	if !*measureIdle {
 		t.Skip("-idle is not set")

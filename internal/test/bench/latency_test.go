@@ -15,6 +15,8 @@ import (
 // BenchmarkLatency sends 1 KiB records to one partition over links with latency. It alternates
 // between a producer with one batch in flight and a producer with several, and compares their
 // throughput.
+//
+//	go test ./internal/test/bench -run - -bench Latency -benchtime 8x
 func BenchmarkLatency(b *testing.B) {
 	for _, delay := range []time.Duration{0, time.Millisecond / 2, 5 * time.Millisecond} {
 		b.Run(fmt.Sprint(2*delay), func(b *testing.B) {

@@ -268,6 +268,8 @@ func reportRelativeMachineSpeed(b *testing.B, share float64) {
 type throughputResult struct{ perSecond, allocs float64 }
 
 // BenchmarkProduce measures the maximum produce throughput.
+//
+//	go test ./internal/test/bench -run - -bench 'Produce/(disk|mem)/(Synced|Replicated)/(async|1wait)/1024B/(1|12)parts' -benchtime 6x
 func BenchmarkProduce(b *testing.B) {
 	env := &benchEnv{B: b}
 	for _, c := range allWorkloads([]int{100, 1 << 10}, 1, 64, 0) {
@@ -330,6 +332,8 @@ type latencyResult struct{ p50, p99 time.Duration }
 // BenchmarkAck sends at a fixed rate far below the maximum throughput, and times each
 // acknowledgement. Sends overlap if the latency exceeds the send interval. It reports the latency
 // of the brokers and of the baseline in microseconds, and the ratio of their medians.
+//
+//	go test ./internal/test/bench -run - -bench Ack -benchtime 3x
 func BenchmarkAck(b *testing.B) {
 	env := &benchEnv{B: b}
 	for _, c := range allWorkloads([]int{1 << 10}, 0) {

@@ -32,6 +32,8 @@ func percentile(all []time.Duration, p int) float64 {
 
 // BenchmarkStart measures the time to open three in-memory brokers, create a topic with 3 replicas
 // and send the first record with acks=all. The target is at most 20 ms.
+//
+//	go test ./internal/test/bench -run - -bench Start
 func BenchmarkStart(b *testing.B) {
 	ctx := b.Context()
 	var all []time.Duration

@@ -46,6 +46,8 @@ type transactionRound struct{ plain, transaction float64 }
 
 // BenchmarkSmallTransaction reports how many lone Send calls take as long as one transaction with a
 // record for each partition.
+//
+//	go test ./internal/test/bench -run - -bench SmallTransaction -benchtime 12x -count 3
 func BenchmarkSmallTransaction(b *testing.B) {
 	ctx := b.Context()
 	producer, transactor, recs := transactionBench(b, (&benchEnv{B: b}).client(true), 3, 100)
@@ -68,6 +70,8 @@ func BenchmarkSmallTransaction(b *testing.B) {
 
 // BenchmarkLargeTransaction reports the throughput of transactions with 5,000 records of 1 KiB, as a
 // share of that of a producer that flushes after as many.
+//
+//	go test ./internal/test/bench -run - -bench LargeTransaction -benchtime 12x -count 3
 func BenchmarkLargeTransaction(b *testing.B) {
 	ctx := b.Context()
 	producer, transactor, recs := transactionBench(b, (&benchEnv{B: b}).client(true), 5000, 1024)

@@ -13,6 +13,8 @@ import (
 // BenchmarkTransport compares the in-memory network with loopback TCP, using three in-memory
 // brokers and 1 KiB records. It measures the latency of synchronous sends, and then the maximum
 // throughput.
+//
+//	go test ./internal/test/bench -run - -bench Transport -benchtime 15x
 func BenchmarkTransport(b *testing.B) {
 	open := func(tcp bool) (*samsatest.Cluster, *samsa.Producer) {
 		c, err := samsatest.New(b.Context(), samsatest.Config{Brokers: 3, TCP: tcp})

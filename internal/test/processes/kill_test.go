@@ -18,7 +18,9 @@ var killCount = flag.Int("kills", 0, "how many times a broker is killed; 0: 20 w
 
 // Brokers are killed with SIGKILL or suspended for seconds with SIGSTOP while producers and a
 // consumer group are running. No acknowledged record may be lost, and the group must receive all of
-// them in order.
+// them in order. To see the pauses:
+//
+//	go test ./internal/test/processes -run Killed -kills=20 -v
 func TestKilledBrokersLoseNoRecords(t *testing.T) {
 	if *killCount == 0 && sample.Of(2) == 2 {
 		*killCount = 20

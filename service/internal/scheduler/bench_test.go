@@ -28,6 +28,9 @@ func openOnDisk(b *testing.B) (*samsa.Client, *samsa.Producer) {
 	return broker.Client(), producer
 }
 
+// BenchmarkSend compares sends with and without a job ID, from one sender and from 256, on one embedded broker.
+//
+//	go test ./service/internal/scheduler -run - -bench Send
 func BenchmarkSend(b *testing.B) {
 	client, producer := openOnDisk(b)
 	s, _ := startService(b, client, slog.Default())
@@ -54,6 +57,9 @@ func BenchmarkSend(b *testing.B) {
 	}
 }
 
+// BenchmarkLargeTable measures a new owner's start, a listing and a search by ID with many pending jobs.
+//
+//	go test ./service/internal/scheduler -run - -bench LargeTable -jobs 1000000
 func BenchmarkLargeTable(b *testing.B) {
 	ctx := b.Context()
 	client, producer := openOnDisk(b)

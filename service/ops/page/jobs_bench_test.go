@@ -26,6 +26,8 @@ var benchJobs = flag.Int("jobs", 2000, "number of jobs in BenchmarkJobsView")
 
 // BenchmarkJobsView measures the time until a first visitor sees a list, and then the latency of eight
 // visitors who refresh twenty times as often as a browser.
+//
+//	go test ./service/ops/page -run - -bench JobsView -benchtime 200x -jobs 1000000
 func BenchmarkJobsView(b *testing.B) {
 	for _, place := range []string{"wait-topic", "scheduler"} {
 		b.Run(place, func(b *testing.B) {

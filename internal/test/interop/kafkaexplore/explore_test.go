@@ -187,6 +187,9 @@ func skipIfUnsupported(t *testing.T, e kafkatest.Exploration) {
 	}
 }
 
+// The times of the subtests are the cost of Explore:
+//
+//	SAMSA_TESTS=full go test -C internal/test/interop -tags synctests ./kafkaexplore -v -run FalseAlarm
 func TestExploreRaisesNoFalseAlarm(t *testing.T) {
 	for name, c := range map[string]struct {
 		kafkatest.Exploration

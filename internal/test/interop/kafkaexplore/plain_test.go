@@ -140,6 +140,9 @@ type iteration struct {
 
 func (i *iteration) Cleanup(fn func()) { i.cleanups = append(i.cleanups, fn) }
 
+// BenchmarkGroupTest measures a plain test of a group with each client, on kafkatest and on kfake.
+//
+//	go test -C internal/test/interop -tags synctests ./kafkaexplore -run - -bench GroupTest
 func BenchmarkGroupTest(b *testing.B) {
 	for name, test := range groupTests {
 		b.Run(name+"/samsa", func(b *testing.B) {
