@@ -69,10 +69,9 @@ type (
 	// error. The application stores Offset+1 of each record itself, under [Record.StoredPartition], and
 	// skips a record that is below the stored offset.
 	ExternalOffsets = consume.ExternalOffsets
-	// A StoredPartition identifies a partition to [ExternalOffsets]. Its fields are Topic, TopicID
-	// and Partition.
-	//
-	// It can be a map key. A key in a database must include TopicID, which the String method omits.
+	// A StoredPartition identifies a partition to [ExternalOffsets]. Its fields are the strings Topic and
+	// TopicID, and Partition. It can be the key of a Go map. A key in a database or in JSON must include
+	// TopicID, which the String method omits.
 	StoredPartition = consume.StoredPartition
 )
 
