@@ -94,9 +94,9 @@ func (c *Cursor) GapsAreSuspect(now time.Time, a partition.ReadAnswer, retention
 	return retention >= 0 && elapsed >= cmp.Or(retention, partition.DefaultTombstoneRetention)/2
 }
 
-// Advance visits the unread records below end in the response to a fetch of committed records, and reports
-// whether it has passed a gap. Each record is valid until the next one.
-func (c *Cursor) Advance(sentAt time.Time, a partition.ReadAnswer, batches []log.Batch, end log.Offset, visit func(*log.Record, log.Epoch)) (gap bool, _ error) {
+// Advance visits the unread records below end in the response to a fetch of committed records, and returns
+// the total size of the gaps. Each record is valid until the next one.
+func (c *Cursor) Advance(sentAt time.Time, a partition.ReadAnswer, batches []log.Batch, end log.Offset, visit func(*log.Record, log.Epoch)) (skipped log.Offset, _ error) {
 	if !c.HasRead { // a tombstone matters only if its value is read, which is from now on
 		c.hasCaughtUp = false
 		c.currentAt = sentAt
@@ -113,19 +113,19 @@ func (c *Cursor) Advance(sentAt time.Time, a partition.ReadAnswer, batches []log
 			if rec.Offset < c.Next {
 				continue
 			}
-			gap = gap || rec.Offset > c.Next
+			skipped += rec.Offset - c.Next
 			c.Next, c.batchEpoch = rec.Offset+1, b.Epoch()
 			c.lastOffset, c.lastTimestamp = rec.Offset, rec.Timestamp
 			c.HasRead = true
 			visit(&rec, b.Epoch())
 		}
 		if err := records.Err(); err != nil {
-			return gap, err
+			return skipped, err
 		}
-		gap = gap || batchEnd > c.Next
+		skipped += batchEnd - c.Next
 		c.Next, c.batchEpoch = batchEnd, b.Epoch()
 	}
-	return gap, nil
+	return skipped, nil
 }
 
 // CaughtUp records that the cursor has reached an offset that was the stable offset at or after the given time.

@@ -125,14 +125,14 @@ func TestCursorVisitsUnreadRecordsAndReportsGaps(t *testing.T) {
 	for _, tt := range []struct {
 		first, end, next log.Offset
 		visited          []log.Offset
-		gap              bool
+		gap              log.Offset
 	}{
-		{8, 99, 12, nil, false},
-		{11, 99, 13, []log.Offset{12}, false},
-		{12, 99, 14, []log.Offset{12, 13}, false},
-		{12, 13, 13, []log.Offset{12}, false},
-		{13, 99, 15, []log.Offset{13, 14}, true},
-		{13, 13, 13, nil, true},
+		{8, 99, 12, nil, 0},
+		{11, 99, 13, []log.Offset{12}, 0},
+		{12, 99, 14, []log.Offset{12, 13}, 0},
+		{12, 13, 13, []log.Offset{12}, 0},
+		{13, 99, 15, []log.Offset{13, 14}, 1},
+		{13, 13, 13, nil, 1},
 	} {
 		c := cursorAt12(t)
 		var visited []log.Offset

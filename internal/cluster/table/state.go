@@ -130,11 +130,11 @@ func (s *state) applyBatches(now time.Time, r request, a partition.ReadAnswer, b
 		c.beginRebuild() // also withhold the records before a possible gap
 	}
 	rec := consume.Record{Topic: s.config.Name, TopicID: s.topic, Partition: c.Source.ID.Partition}
-	gap, err := c.Advance(r.sentAt, a, batches, math.MaxInt64, func(record *log.Record, epoch log.Epoch) {
+	skipped, err := c.Advance(r.sentAt, a, batches, math.MaxInt64, func(record *log.Record, epoch log.Epoch) {
 		rec.Record, rec.Epoch = *record, epoch
 		s.apply(c, &rec)
 	})
-	if suspect && gap {
+	if suspect && skipped > 0 {
 		c.suspectMissedTombstone()
 	}
 	return err

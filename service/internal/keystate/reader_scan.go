@@ -111,6 +111,8 @@ func (s *partitionScan) locate(ctx context.Context, key string) (location, error
 	}
 	if s.completed <= earlier { // concurrent reads share an update that began after all of them
 		number := s.started.Add(1)
+		keys, _, _ := s.cache.counts()
+		s.tail.MaxMissed = log.Offset(keys / 8) // a deleted key only wastes memory; see partitionScans.read
 		if _, err := s.tail.Update(ctx, logread.HighWatermark, s.discard, s.apply); err != nil {
 			return location{}, err
 		}

@@ -147,6 +147,23 @@ func TestReaderWithoutIndexReleasesKeysWhoseTombstonesHaveExpired(t *testing.T) 
 	})
 }
 
+func TestReaderWithoutIndexKeepsItsScanAfterOneMissedTombstone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newReaderFixture(t, statetest.OldClusterDir(t))
+		for i := range 60 {
+			f.write([]byte("1"), fmt.Sprint(i))
+		}
+		f.requireValue([]byte("1"), "59")
+		scan := f.reader.scans.byPartition[f.binding.Home([]byte("59"))]
+		store := scan.store
+		f.write(nil, "59")
+		f.cluster.RunCleanup(t, "totals", time.Hour)
+		f.cluster.RunCleanup(t, "totals", 48*time.Hour)
+		f.requireValue(nil, "59")
+		require.Same(t, store, scan.store)
+	})
+}
+
 func TestReaderDoesNotSerializeConcurrentReads(t *testing.T) {
 	withReader(t, func(f *readerFixture) {
 		const delay = 10 * time.Millisecond

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -178,7 +179,7 @@ func (r *ReadAhead) harvest(batches []log.Batch, offset log.Offset, following []
 	following = slices.Sorted(slices.Values(following))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	err = r.log.compacted(offset)
+	err = fmt.Errorf("offset %d of topic %q: %w", offset, r.log.Topic, ErrCompacted)
 	for _, b := range batches {
 		var rec log.Record
 		records := b.Reader()

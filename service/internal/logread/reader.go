@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 
@@ -114,10 +113,6 @@ func (l *Reader) Latest(ctx context.Context, start, end log.Offset, key []byte) 
 		})
 	}
 	return detach(&last), err
-}
-
-func (l *Reader) compacted(offset log.Offset) error {
-	return fmt.Errorf("offset %d of topic %q: %w", offset, l.Topic, ErrCompacted)
 }
 
 func detach(rec *log.Record) log.Record {

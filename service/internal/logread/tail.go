@@ -22,15 +22,17 @@ var ErrLogChanged = errors.New("the topic has changed during the request; try ag
 // A Tail updates a summary of a compacted partition on demand. It starts over whenever a [follow.Cursor] finds that
 // the summary may differ from the log. It is not safe for concurrent use.
 type Tail struct {
-	Router  *cluster.Router
-	Topic   string
-	ID      partition.ID  // with a zero topic ID, a recreated topic is no error
-	Latest  bool          // the leader must confirm its epoch; see [cluster.Router.LatestInfo]
-	Recheck bool          // each Resume fetches the last batch again, and so detects a disk that was rolled back
-	Timeout time.Duration // of Resume and of each fetch, or 0
+	Router    *cluster.Router
+	Topic     string
+	ID        partition.ID  // with a zero topic ID, a recreated topic is no error
+	Latest    bool          // the leader must confirm its epoch; see [cluster.Router.LatestInfo]
+	Recheck   bool          // each Resume fetches the last batch again, and so detects a disk that was rolled back
+	Timeout   time.Duration // of Resume and of each fetch, or 0
+	MaxMissed log.Offset    // the number of missed tombstones that the caller tolerates while the leader stays
 
 	cursor    follow.Cursor
 	rewound   bool
+	missed    log.Offset    // an upper bound of the tombstones missed
 	maxEpoch  log.Epoch     // of the source and its batches
 	metadata  follow.Source // according to the client at the last Resume
 	stable    log.Offset    // at the last Resume
@@ -76,7 +78,7 @@ func (t *Tail) Resume(ctx context.Context) (info partition.InfoResponse, continu
 	}
 	c := &t.cursor
 	bounds := partition.ReadAnswer{Start: info.Start, HighWatermark: info.HighWatermark}
-	continues = c.HasRead && !t.rewound && !c.HasDiverged(c.Next, bounds, nil)
+	continues = c.HasRead && !t.rewound && (t.missed == 0 || c.Confirmed) && !c.HasDiverged(c.Next, bounds, nil)
 	if continues && (t.Recheck || !c.Confirmed) {
 		l := Reader{Router: t.Router, Topic: t.Topic, ID: c.Source.ID}
 		last, err := l.batchAt(ctx, c.Next-1)
@@ -89,6 +91,7 @@ func (t *Tail) Resume(ctx context.Context) (info partition.InfoResponse, continu
 	if !continues {
 		c.Restart(info.Start)
 		t.rewound = false
+		t.missed = 0
 	}
 	return info, continues, nil
 }
@@ -156,8 +159,11 @@ func (t *Tail) readOneFetch(ctx context.Context, end log.Offset, visit func(*log
 		cfg.TombstoneRetention = unknownTombstoneRetention
 	}
 	suspect := c.GapsAreSuspect(time.Now(), a, cfg.TombstoneRetention)
-	gap, err := c.Advance(sentAt, a, batches, end, func(rec *log.Record, _ log.Epoch) { visit(rec) })
-	if suspect && gap {
+	skipped, err := c.Advance(sentAt, a, batches, end, func(rec *log.Record, _ log.Epoch) { visit(rec) })
+	if suspect {
+		t.missed += skipped
+	}
+	if t.missed > t.MaxMissed {
 		t.Rewind()
 	}
 	return cmp.Or(err, ctx.Err())

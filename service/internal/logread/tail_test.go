@@ -120,6 +120,28 @@ func TestTailStartsOverAfterMissedTombstone(t *testing.T) {
 	})
 }
 
+func TestTailToleratesFewMissedTombstonesOfOneLeader(t *testing.T) {
+	run(t, samsa.TopicConfig{Compact: true}, func(f *fixture) {
+		tail := f.newTail()
+		tail.MaxMissed = 1
+		f.write(0, 4)
+		f.catchUp(tail)
+		f.expireTombstone("1")
+		f.requireCatchUp(tail, true, "")
+		f.restartCleanly()
+		f.loseUnsyncedRecords()
+		f.requireCatchUp(tail, false, "023")
+
+		f.expireTombstone("2")
+		f.requireCatchUp(tail, true, "")
+		f.expireTombstone("3")
+		discarded := false
+		_, err := tail.Update(f.ctx, HighWatermark, func() { discarded = true }, func(*log.Record) {})
+		f.NoError(err)
+		f.True(discarded)
+	})
+}
+
 func TestTailCompletesFirstReadThatMayHaveMissedTombstone(t *testing.T) {
 	for took, trusted := range map[time.Duration]bool{time.Hour: true, 2 * time.Hour: false} {
 		run(t, samsa.TopicConfig{Compact: true, TombstoneRetention: 3 * time.Hour}, func(f *fixture) {

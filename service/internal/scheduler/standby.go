@@ -64,7 +64,7 @@ func (c *candidate) startStandby(ctx context.Context, ids topicIDs) *standby {
 	if c.service.isTemporary() {
 		return nil
 	}
-	tail := &logread.Tail{Router: c.service.router, Topic: c.table, ID: partition.ID{Topic: ids.table}}
+	tail := &logread.Tail{Router: c.service.router, Topic: c.table, ID: partition.ID{Topic: ids.table}, MaxMissed: math.MaxInt64} // see finish
 	s := &standby{service: c.service, tail: tail, loaded: make(chan struct{})}
 	s.running.start(ctx, s.follow)
 	return s
@@ -172,7 +172,7 @@ func (s *standby) finish(ctx context.Context, end samsa.Offset) (state tableStat
 	if _, continues, err := s.tail.Resume(ctx); err != nil || !continues || s.tail.Read(ctx, end, s.visit) != nil {
 		return state, malformed, false
 	}
-	// The count is an independent check of the index against the former owner's.
+	// If compaction has removed a tombstone before the standby could read it, the index has too many IDs.
 	if s.hadSlowClock || int64(s.index.Len()) != s.checkpoint.IDs {
 		return state, malformed, false
 	}
