@@ -16,14 +16,16 @@ import (
 // partitionScans gives a [Reader] the offset of each key, where the brokers have no index. It reads a partition
 // only when a key of it is requested. It is safe for concurrent use.
 type partitionScans struct {
-	mu          sync.Mutex
+	cache *Cache // holds no values
+
+	mu          sync.Mutex // guards the fields below
 	byPartition map[samsa.PartitionID]*partitionScan
 	closed      bool
 }
 
 // A partitionScan has the offsets of the keys in a partition.
 type partitionScan struct {
-	cache   *Cache       // counts the keys, and holds no values
+	refs    atomic.Int32 // of the running reads, and of partitionScans.byPartition
 	started atomic.Int64 // the number of updates
 
 	lock      chan struct{} // guards the fields below
@@ -33,22 +35,20 @@ type partitionScan struct {
 }
 
 func newPartitionScans() *partitionScans {
-	return &partitionScans{byPartition: make(map[samsa.PartitionID]*partitionScan)}
+	return &partitionScans{cache: NewCache(func() int { return 0 }), byPartition: make(map[samsa.PartitionID]*partitionScan)}
 }
 
-func (s *partitionScans) keys() (total int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, scan := range s.byPartition {
-		keys, _, _ := scan.cache.counts()
-		total += keys
-	}
-	return total
+func (s *partitionScans) keys() int64 {
+	keys, _, _ := s.cache.counts()
+	return keys
 }
 
 func (s *partitionScans) dropAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, scan := range s.byPartition {
+		scan.release()
+	}
 	clear(s.byPartition)
 }
 
@@ -61,14 +61,15 @@ func (s *partitionScans) close() {
 
 // read returns the latest record of a key, unless that is a tombstone.
 func (s *partitionScans) read(ctx context.Context, b *Binding, p samsa.PartitionID, key string) (samsa.Record, error) {
-	scan, err := s.scanOf(b, p)
+	scan, err := s.acquire(b, p)
 	if err != nil {
 		return samsa.Record{}, err
 	}
+	defer scan.release()
 	// Compaction removes a record only for a later one. If the scan finds none, that was a tombstone, and is gone too.
 	var removed location
 	for {
-		at, err := scan.locate(ctx, key)
+		at, err := scan.locate(ctx, partition.ID{Topic: b.state.ID, Partition: p}, key)
 		if err != nil || at.offset < 0 || at == removed {
 			return samsa.Record{}, err
 		}
@@ -79,19 +80,25 @@ func (s *partitionScans) read(ctx context.Context, b *Binding, p samsa.Partition
 	}
 }
 
-func (s *partitionScans) scanOf(b *Binding, p samsa.PartitionID) (*partitionScan, error) {
+func (s *partitionScans) acquire(b *Binding, p samsa.PartitionID) (*partitionScan, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, samsa.ErrClosed
 	}
-	id := partition.ID{Topic: b.state.ID, Partition: p}
-	if scan := s.byPartition[p]; scan == nil || scan.tail.ID != id { // a tail does not change its ID
-		cache := NewCache(func() int { return 0 })
-		tail := logread.Tail{Router: b.router, Topic: b.State, ID: id, Latest: true}
-		s.byPartition[p] = &partitionScan{cache: cache, lock: make(chan struct{}, 1), tail: tail, store: cache.NewStore()}
+	if s.byPartition[p] == nil {
+		tail := logread.Tail{Router: b.router, Topic: b.State, Latest: true}
+		s.byPartition[p] = &partitionScan{lock: make(chan struct{}, 1), tail: tail, store: s.cache.NewStore()}
+		s.byPartition[p].refs.Add(1)
 	}
+	s.byPartition[p].refs.Add(1)
 	return s.byPartition[p], nil
+}
+
+func (s *partitionScan) release() {
+	if s.refs.Add(-1) == 0 {
+		s.store.Close() // or its keys would still count toward the limit of the process
+	}
 }
 
 // A location is the offset of a key's value according to a store. It is -1 if the key has none.
@@ -101,7 +108,7 @@ type location struct {
 }
 
 // locate reads the partition up to its high watermark, and returns the location of a key.
-func (s *partitionScan) locate(ctx context.Context, key string) (location, error) {
+func (s *partitionScan) locate(ctx context.Context, id partition.ID, key string) (location, error) {
 	earlier := s.started.Load()
 	select {
 	case s.lock <- struct{}{}:
@@ -109,10 +116,11 @@ func (s *partitionScan) locate(ctx context.Context, key string) (location, error
 	case <-ctx.Done():
 		return location{}, context.Cause(ctx)
 	}
-	if s.completed <= earlier { // concurrent reads share an update that began after all of them
+	if s.completed <= earlier || s.tail.ID != id { // concurrent reads share an update that began after all of them
 		number := s.started.Add(1)
-		keys, _, _ := s.cache.counts()
-		s.tail.MaxMissed = log.Offset(keys / 8) // a deleted key only wastes memory; see partitionScans.read
+		s.completed = 0 // a failure may leave the store incomplete
+		s.tail.ID = id
+		s.tail.MaxMissed = log.Offset(s.store.keys / 8) // a deleted key only wastes memory; see partitionScans.read
 		if _, err := s.tail.Update(ctx, logread.HighWatermark, s.discard, s.apply); err != nil {
 			return location{}, err
 		}
@@ -126,7 +134,7 @@ func (s *partitionScan) locate(ctx context.Context, key string) (location, error
 
 func (s *partitionScan) discard() {
 	s.store.Close()
-	s.store = s.cache.NewStore()
+	s.store = s.store.cache.NewStore()
 }
 
 func (s *partitionScan) apply(rec *log.Record) {

@@ -200,9 +200,11 @@ func TestReaderWithoutIndexKeepsOnlyOffsetsUntilTheUpgrade(t *testing.T) {
 			require.Empty(t, scan.store.entries)
 		}
 
+		inProcess := keysInProcess.Load()
 		require.NoError(t, f.client.FinalizeUpgrade(t.Context()))
 		f.requireValue(value, keys[:20]...)
 		require.Zero(t, limit.Report().Used)
+		require.EqualValues(t, len(keys), inProcess-keysInProcess.Load())
 	})
 }
 
