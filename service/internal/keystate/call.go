@@ -1,6 +1,7 @@
 package keystate
 
 import (
+	"context"
 	"slices"
 	"sync/atomic"
 
@@ -42,4 +43,14 @@ func WithTimers(headers []samsa.Header, timers []byte) []samsa.Header {
 // WithoutTimers is the inverse of [WithTimers].
 func WithoutTimers(headers []samsa.Header) []samsa.Header {
 	return slices.DeleteFunc(slices.Clone(headers), func(h samsa.Header) bool { return h.Key == timersHeader })
+}
+
+// ChangeKey is the context key of the value that implements [HasChanged] for a handler with state.
+type ChangeKey struct{}
+
+// HasChanged reports whether the attempt of ctx has changed or deleted its key's value. It decodes
+// the stored value, and must not overlap with the handler's function.
+func HasChanged(ctx context.Context) bool {
+	call, ok := ctx.Value(ChangeKey{}).(interface{ HasChanged() bool })
+	return ok && call.HasChanged()
 }
