@@ -57,7 +57,7 @@ func withCurrentTail(t *testing.T, test func(*model)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newModel(t, 0)
 		require.NoError(t, m.table.Close())
-		require.NoError(t, m.broker.Client().AlterTopic(t.Context(), samsa.TopicConfig{Name: modelTopic.Name, MaxCompactionLag: time.Hour, TombstoneRetention: 24 * time.Hour}))
+		require.NoError(t, m.broker.Client().AlterTopic(t.Context(), samsa.TopicConfig{Name: modelTopic.Name, MaxCompactionLag: time.Minute, TombstoneRetention: 24 * time.Minute}))
 		m.write(3)
 		m.update(HighWatermark)
 		test(m)
@@ -136,11 +136,11 @@ func TestTailTrustsGapsForHalfTheRetentionAfterCatchingUp(t *testing.T) {
 	for unread, want := range map[log.Offset]error{0: nil, 1: ErrLogChanged} {
 		withCurrentTail(t, func(m *model) {
 			m.link.hidesRemoved.Store(true)
-			time.Sleep(11 * time.Hour)
+			time.Sleep(11 * time.Minute)
 			m.write(2)
 			require.NoError(m, m.read(m.resume(true)-unread))
 			m.write(20) // some supersede others
-			time.Sleep(11 * time.Hour)
+			time.Sleep(11 * time.Minute)
 			require.ErrorIs(m, m.read(m.resume(true)), want)
 		})
 	}
