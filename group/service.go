@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/internal/coordinator"
 	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -143,10 +144,8 @@ func (s *Service) Run(ctx context.Context) error {
 			}
 			s.cfg.Logger.Log(ctx, level, "group coordinators not loaded; trying again", "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, backoff) {
 			return nil
-		case <-time.After(backoff):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/testhook"
+	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // Request makes one request to a fake, such as a database or an API, a point for the faults of [Explore]. effect does the
@@ -110,11 +111,7 @@ func (in *instance) wait(ctx context.Context, d time.Duration) error {
 	if in.deployment.reaping.Load() {
 		died = nil
 	}
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	case <-died:
-	}
+	sleep.UntilEvent(ctx, died, d)
 	return in.checkAlive(ctx)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // minPollInterval is the shortest interval between two checks of a condition. Above that, the
@@ -27,11 +28,7 @@ func pollUntil(ctx context.Context, what string, check func() (missing string, e
 		if errors.Is(err, samsa.ErrInvalidTopic) {
 			return fmt.Errorf("samsatest: wait for %.300s: %w", what, err)
 		}
-		timer := time.NewTimer(max(minPollInterval, time.Since(begin)/20))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !sleep.For(ctx, max(minPollInterval, time.Since(begin)/20)) {
 			if err != nil {
 				return fmt.Errorf("samsatest: wait for %s: %w: %w", what, err, context.Cause(ctx))
 			}

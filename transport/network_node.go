@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/samsalog/samsa/internal/base/chans"
 )
 
 // A node implements [Node] for a [Network].
@@ -54,14 +56,7 @@ func (m *node) shutdown() {
 	}
 }
 
-func (m *node) isClosed() bool {
-	select {
-	case <-m.done:
-		return true
-	default:
-		return false
-	}
-}
+func (m *node) isClosed() bool { return chans.IsClosed(m.done) }
 
 // callsInFlight returns a snapshot of the node's outgoing and incoming calls.
 func (m *node) callsInFlight() []*call {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // watchInterval is the time between refreshes with -watch.
@@ -44,12 +45,10 @@ func (c *invocation) renderOnceOrWatch(repeat bool, render func() error) error {
 		if _, err := out.Write(page.Bytes()); err != nil {
 			return err
 		}
-		select {
-		case <-time.After(watchInterval):
-			c.resetTimeout()
-		case <-c.interruptCtx.Done():
+		if !sleep.For(c.interruptCtx, watchInterval) {
 			return withoutProblemMessage(err)
 		}
+		c.resetTimeout()
 	}
 }
 

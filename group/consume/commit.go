@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -177,16 +177,10 @@ func (c *Consumer) commitWithMetadata(ctx context.Context, metadata []string, co
 		if retry := commitErr.recordAttempt(resp.Code, err); !retry {
 			return commitErr
 		}
-		timer := time.NewTimer(backoff)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		case <-c.ctx.Done():
-			timer.Stop()
+		if !sleep.UntilEvent(c.ctx, ctx.Done(), backoff) {
 			commitErr.addCause(ErrClosed)
 			return commitErr
 		}
-		timer.Stop()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/stack"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -417,13 +418,7 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 			return resolved
 		}
 		c.reportHiddenTopics(topics)
-		timer := time.NewTimer(maxBackoff) // the partitions may be lost without a metadata change
-		select {
-		case <-changed:
-		case <-timer.C:
-		case <-c.ctx.Done():
-		}
-		timer.Stop()
+		sleep.UntilEvent(c.ctx, changed, maxBackoff) // the partitions may be lost without a metadata change
 	}
 }
 

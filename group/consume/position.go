@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -56,13 +56,7 @@ func (c *Consumer) Committed(ctx context.Context, partitions ...TopicPartition) 
 		case ctx.Err() != nil:
 			return nil, fmt.Errorf("fetch what group %s has committed: %w: %w", c.cfg.Group, ctx.Err(), err)
 		}
-		timer := time.NewTimer(backoff)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		case <-c.ctx.Done():
-		}
-		timer.Stop()
+		sleep.UntilEvent(ctx, c.ctx.Done(), backoff)
 	}
 }
 

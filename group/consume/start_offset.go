@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -16,7 +17,7 @@ import (
 // retries until none is left. At most one goroutine runs it at a time.
 func (c *Consumer) resolveStartOffsets() {
 	for backoff := time.Duration(0); ; backoff = min(max(2*backoff, initialBackoff), maxBackoff) {
-		if !c.sleep(backoff) {
+		if c.ctx.Err() != nil || backoff > 0 && !sleep.For(c.ctx, backoff) {
 			return
 		}
 		c.mu.Lock()
@@ -30,21 +31,6 @@ func (c *Consumer) resolveStartOffsets() {
 			backoff = 0
 		}
 		c.scanPartitionsAndFetch()
-	}
-}
-
-// sleep waits for d. It returns false if the consumer is closed first.
-func (c *Consumer) sleep(d time.Duration) bool {
-	if d == 0 {
-		return c.ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-c.ctx.Done():
-		return false
 	}
 }
 
@@ -286,7 +272,7 @@ func (c *Consumer) seekTime(ctx context.Context, tp TopicPartition, t int64) err
 			}
 			return nil
 		}
-		if !c.sleep(backoff) {
+		if !sleep.For(c.ctx, backoff) {
 			return ErrClosed
 		}
 		if ctx.Err() != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
@@ -112,11 +113,7 @@ func (v *remoteMetadataView) bootstrap(ctx context.Context) error {
 				v.logger.Warn("no broker reached; trying again", "error", errors.Join(errs...))
 				warnAfter *= 10
 			}
-			timer := time.NewTimer(10 * time.Millisecond)
-			select {
-			case <-timer.C:
-			case <-ctx.Done():
-				timer.Stop()
+			if !sleep.For(ctx, 10*time.Millisecond) {
 				return errors.Join(append(errs, context.Cause(ctx))...)
 			}
 		}
@@ -158,12 +155,7 @@ func (v *remoteMetadataView) runPollLoop(ctx context.Context) {
 			continue
 		}
 		v.disconnected.Store(true)
-		timer := time.NewTimer(min(10*time.Millisecond*time.Duration(failures), 250*time.Millisecond))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		}
-		timer.Stop()
+		sleep.For(ctx, min(10*time.Millisecond*time.Duration(failures), 250*time.Millisecond))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/groups"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -77,12 +78,7 @@ func (l *Listener) closedPeerListeners() map[samsa.BrokerID]bool {
 	done, remaining := p.pollDone, time.Until(p.polledAt.Add(peerPollWait))
 	p.mu.Unlock()
 	if done != nil && remaining > 0 {
-		timer := time.NewTimer(remaining)
-		defer timer.Stop()
-		select {
-		case <-done:
-		case <-timer.C: // a broker is unresponsive; the controller will fence it
-		}
+		sleep.UntilEvent(context.Background(), done, remaining) // the controller will fence an unresponsive broker
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

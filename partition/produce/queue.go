@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -249,7 +250,7 @@ func (q *partitionQueue) nextBatch(linger bool) *batch {
 		default:
 		}
 		q.mu.Unlock()
-		q.linger()
+		sleep.UntilEvent(q.producer.ctx, q.senderWakeup, q.producer.cfg.Linger) // a full batch or a flush ends it early
 		q.mu.Lock()
 	}
 	var b *batch
@@ -264,17 +265,6 @@ func (q *partitionQueue) nextBatch(linger bool) *batch {
 		go q.sendPipelinedBatch(other)
 	}
 	return b
-}
-
-// linger waits until Linger has passed, a batch is full, or a caller flushes.
-func (q *partitionQueue) linger() {
-	timer := time.NewTimer(q.producer.cfg.Linger)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-q.senderWakeup:
-	case <-q.producer.ctx.Done():
-	}
 }
 
 // completeBatch removes b, the oldest batch in flight, after its receivers have been notified.

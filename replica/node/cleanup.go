@@ -195,12 +195,7 @@ func (j *logMaintainer) compactionOrder() []*Replica {
 
 // runCleanupLoop calls do for each round of cleanup, and closes firstPassDone after the first.
 func (j *logMaintainer) runCleanupLoop(ticker *idle.Ticker, firstPassDone chan struct{}, do func()) {
-	delay := time.NewTimer(firstCleanupDelay)
-	defer delay.Stop()
-	select {
-	case <-delay.C:
-	case <-j.initialCleanup.runNowCtx.Done():
-	case <-j.ctx.Done():
+	if !sleep.UntilEvent(j.ctx, j.initialCleanup.runNowCtx.Done(), firstCleanupDelay) {
 		return
 	}
 	round := func() (next time.Time) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -60,13 +61,7 @@ func (m *brokerMembership) runHeartbeatLoop() {
 		if immediately {
 			continue
 		}
-		pause := time.NewTimer(member.Pause)
-		select {
-		case <-elected:
-		case <-pause.C:
-		case <-m.ctx.Done():
-		}
-		pause.Stop()
+		sleep.UntilEvent(m.ctx, elected, member.Pause)
 	}
 	if m.diskFailed.Load() {
 		m.requestFencing()
@@ -226,13 +221,7 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 	case member.Later:
 		return false, resp.Code
 	case member.OnMetadataChange:
-		pause := time.NewTimer(member.Pause)
-		defer pause.Stop()
-		select {
-		case <-changed:
-		case <-pause.C:
-		case <-poll.Done():
-		}
+		sleep.UntilEvent(poll, changed, member.Pause)
 	case member.AtOnce:
 		if resp.Code == partition.UnknownBroker {
 			m.brokerEpoch.Store(0)

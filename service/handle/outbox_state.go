@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/internal/keystate"
 )
@@ -149,9 +150,5 @@ func (o *outbox) pauseForHotKeys(ctx context.Context, t *transaction) {
 	if pause < minHotKeyPause {
 		return
 	}
-	select {
-	case <-time.After(pause):
-	case <-o.urgent:
-	case <-ctx.Done():
-	}
+	sleep.UntilEvent(ctx, o.urgent, pause)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
@@ -84,10 +85,7 @@ func (b *stateBinder) await(ctx context.Context, client *samsa.Client, pause *pa
 				pause.Publish(pause.grants.Explain(err))
 			}
 		}
-		select {
-		case <-changed:
-		case <-time.After(backoff):
-		case <-ctx.Done():
+		if !sleep.UntilEvent(ctx, changed, backoff) {
 			return nil, nil
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/samsalog/samsa/internal/sleep"
 )
 
 const (
@@ -39,11 +41,7 @@ func (n *node) acceptLoop() {
 		}
 		n.errorLog.warn("accept failed", nil, err) // for example, the process has too many open files
 		backoff = min(max(2*backoff, 5*time.Millisecond), maxAcceptBackoff)
-		timer := time.NewTimer(backoff)
-		select {
-		case <-timer.C:
-		case <-n.ctx.Done():
-			timer.Stop()
+		if !sleep.For(n.ctx, backoff) {
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -22,10 +23,7 @@ func newBlockingHandler() *blockingHandler {
 }
 
 func (p *blockingHandler) handle(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
-	select {
-	case p.started <- struct{}{}:
-	default:
-	}
+	chans.Notify(p.started)
 	<-ctx.Done()
 	select {
 	case p.cancelCauses <- context.Cause(ctx):
@@ -206,10 +204,7 @@ func (s *suite) testCloseDuringCallsIsSafe() {
 		closed := false
 		begun := make(chan struct{}, 1)
 		callee := s.joinNode(b, func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
-			select {
-			case begun <- struct{}{}:
-			default:
-			}
+			chans.Notify(begun)
 			mu.Lock()
 			defer mu.Unlock()
 			if closed {

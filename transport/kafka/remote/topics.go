@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -135,11 +136,7 @@ func (l *clusterConn) refreshMetadataUntil(ctx context.Context, done func() bool
 		if done() {
 			return nil
 		}
-		timer := time.NewTimer(20 * time.Millisecond)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
