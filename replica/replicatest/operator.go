@@ -3,6 +3,7 @@ package replicatest
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -312,6 +313,11 @@ func (w *World) sendAdminRequestWithRetries(build adminRequestBuilder, left int,
 		switch v := v.(type) {
 		case partition.ChangeResponse:
 			code = v.Code
+			if e, ok := req.(partition.ElectRequest); ok && w.faultsEnded && strings.HasSuffix(v.Text, control.NoElectionText) {
+				if st, ok := w.checker.metadata.Partition(e.ID); ok && st.Leader == partition.NoBroker {
+					code = partition.NotAttempted // a real client retries too, unless the named leader confirms
+				}
+			}
 		case partition.CreateTopicResponse:
 			code = v.Code
 		default:

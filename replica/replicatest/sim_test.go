@@ -55,6 +55,7 @@ var regressionSeeds = []struct {
 	{1330, 5000, "MinISR was lowered to 1 while a damaged disk held what became the only complete replica"},
 	{1583, 5000, "a voter with a corrupt disk holds replicas that the cluster has come to depend on"},
 	{840007412, 5000, "a second unclean election brought back records that its leader had deleted, and a follower had not"},
+	{101770182, 5000, "a deposed controller told an operator that a leaderless partition had a leader"},
 	{21004689, 5000, "a flipped bit made one entry of a voter's log overlap another"},
 	{21002453, 5000, "entries survived a power failure, but the record that they were synced did not"},
 	{7001070, 5000, "a flipped bit in entries written during the last second before a power failure"},
