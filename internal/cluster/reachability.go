@@ -89,7 +89,7 @@ func (r *reachability) end(to partition.BrokerID, number uint64, now time.Time, 
 	req := c.inFlight[number]
 	delete(c.inFlight, number)
 	switch {
-	case isResponse(err):
+	case isResponse(err), err == errLostInOutage: // a ping got a response, so the retry has its full timeout
 		c.trouble = trouble{countedTo: now}
 		return false
 	case !abandoned:
@@ -149,6 +149,13 @@ func (r *reachability) isSilent(id partition.BrokerID, now time.Time, trustPolls
 		longest = max(longest, c.uncountedSilence(req, now))
 	}
 	return c.silence+longest >= minSilence
+}
+
+// countedSilence returns for how long abandoned requests were overdue. It must follow begin.
+func (r *reachability) countedSilence(id partition.BrokerID) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.brokers[id].silence
 }
 
 // uncountedSilence returns for how long req has been overdue since c.countedTo. It may be negative.

@@ -23,7 +23,7 @@ func (v *remoteMetadataView) allPollsFailed() bool { return v.unansweredPolls >=
 // sendPoll sends a metadata request. While some broker responds, the request is meant only for the one
 // that has registered addr, so that a copy of the cluster cannot serve it. After that anyone may,
 // because the cluster may have moved or been replaced.
-func (v *remoteMetadataView) sendPoll(ctx context.Context, addr string, req partition.MetadataRequest) (transport.Frame, error) {
+func (v *remoteMetadataView) sendPoll(ctx context.Context, addr string, req partition.MetadataRequest, detectLoss bool) (transport.Frame, error) {
 	f := protocol.Metadata.RequestFrame(req)
 	if _, relayed := v.link.(RelayedNode); relayed {
 		return v.link.Call(ctx, transport.Addr(addr), f)
@@ -33,7 +33,13 @@ func (v *remoteMetadataView) sendPoll(ctx context.Context, addr string, req part
 	if isRegistered && !v.allPollsFailed() && !v.lineage.Diverted() {
 		stamp.ToAddr = identity.DigestOf(addr)
 	}
-	return v.caller.Call(ctx, v.link, addr, &stamp, f)
+	send := func(ctx context.Context, b partition.Broker, f transport.Frame) (transport.Frame, error) {
+		return v.caller.Call(ctx, v.link, b.Addr, &stamp, f)
+	}
+	if detectLoss {
+		send = (&lossDetector{ctx: ctx, send: send}).call
+	}
+	return send(ctx, partition.Broker{Addr: addr}, f)
 }
 
 // chooseCluster returns an error unless the client follows the cluster of an image from addr.

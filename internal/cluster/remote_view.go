@@ -193,13 +193,14 @@ func (v *remoteMetadataView) pollMetadata(ctx context.Context, addr string, wait
 	if v.lineage.Diverted() {
 		poll.Resume() // a parked poll would hold up probeSeed
 	}
+	detectLoss := v.pollTimeout >= longSilence && v.lastPoll.TimedOut() && idle.SilenceLimitOf(v.link) == 0
 	v.lastPoll = poll
 	defer func() { poll.End(err == nil) }()
 	current := v.snapshot.Load().image
 	req := partition.MetadataRequest{After: current.Offset, Controller: current.Controller, MaxWaitMs: int32(wait / time.Millisecond), Cluster: current.Cluster}
 	v.unansweredPolls++
 	sent := time.Now()
-	got, err := v.sendPoll(poll, addr, req)
+	got, err := v.sendPoll(poll, addr, req, detectLoss)
 	v.lineage.InContact(poll.RenewedAt())
 	if err != nil {
 		if poll.TimedOut() && ctx.Err() == nil {

@@ -79,6 +79,7 @@ type Router struct {
 	writeHolds atomic.Pointer[[]*writeHold] // replaced under mu; see HoldWrites
 
 	reachability reachability
+	lossDetector lossDetector
 	outageLog    outageLog
 
 	mu           sync.Mutex // guards the fields below
@@ -114,6 +115,7 @@ var (
 func New(v View, l BrokerCallFunc, logger *slog.Logger) *Router {
 	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[callEnder]func() bool), compactedTopics: make(map[*string]bool), missingTopics: make(map[string]bool), brokersWithoutFetchSessions: make(map[partition.BrokerID]partition.BrokerEpoch)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.lossDetector = lossDetector{ctx: r.ctx, send: l}
 	r.goroutines.Go(r.cancelStaleCalls)
 	return r
 }
@@ -216,7 +218,11 @@ func (r *Router) callAndObserve(ctx context.Context, b partition.Broker, f trans
 		return r.callBroker(ctx, b, f)
 	}
 	number := r.reachability.begin(b.ID, pendingRequest{sent: time.Now(), maxWait: maxWait, poll: idle.PollOf(ctx)})
-	got, err := r.callBroker(ctx, b, f)
+	send := r.callBroker
+	if r.Silence == 0 && r.reachability.countedSilence(b.ID) >= longSilence {
+		send = r.lossDetector.call
+	}
+	got, err := send(ctx, b, f)
 	suspect := r.reachability.end(b.ID, number, time.Now(), err, ctx.Err() != nil)
 	if suspect {
 		r.scheduleOutageCheck()

@@ -75,3 +75,50 @@ func TestClientCallsRetryLostRequests(t *testing.T) {
 		}
 	})
 }
+
+// The timeouts of retries grow during an outage. They must not delay the client once it has ended.
+func TestClientResumesSoonAfterLongSilentOutage(t *testing.T) {
+	for _, outage := range []time.Duration{100 * time.Second, 190 * time.Second, 16 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, network := t.Context(), transport.NewNetwork()
+			broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network})
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, broker.Close()) })
+			client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, client.Close()) })
+			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
+			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "prices", Compact: true}))
+			table, err := samsa.JSON[int]("prices").OpenTable(ctx, client)
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, table.Close()) })
+
+			healsAt := time.Now().Add(time.Second + outage)
+			var calls sync.WaitGroup
+			start := func(name string, call func() error) {
+				calls.Go(func() {
+					assert.NoError(t, call(), name)
+					assert.WithinRange(t, time.Now(), healsAt, healsAt.Add(6*time.Second), "%s after %v", name, outage)
+				})
+			}
+			start("consumer", func() error {
+				return consumeOne(ctx, client, samsa.ConsumerConfig{Topics: []string{"rides"}, AllPartitions: true})
+			})
+			start("group member", func() error {
+				return consumeOne(ctx, client, samsa.ConsumerConfig{Topics: []string{"rides"}, Group: "billing"})
+			})
+			time.Sleep(time.Second)
+			network.Lose(func(from, to transport.Addr, _ transport.Frame) bool { return from != to })
+			start("Table.Sync", func() error { return table.Sync(ctx) })
+			start("Group.Info", func() error {
+				_, err := client.Group("billing").Info(ctx)
+				return err
+			})
+			start("CreateTopic", func() error { return client.CreateTopic(ctx, samsa.TopicConfig{Name: "fares"}) })
+			assert.NoError(t, produceOne(ctx, broker.Client(), "rides"))
+			time.Sleep(time.Until(healsAt))
+			network.Heal()
+			calls.Wait()
+		})
+	}
+}
