@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-
-	"github.com/samsalog/samsa/internal/base/chans"
 )
 
 // A node implements [Node] for a [Network].
@@ -56,7 +54,14 @@ func (m *node) shutdown() {
 	}
 }
 
-func (m *node) isClosed() bool { return chans.IsClosed(m.done) }
+func (m *node) isClosed() bool {
+	select {
+	case <-m.done:
+		return true
+	default:
+		return false
+	}
+}
 
 // callsInFlight returns a snapshot of the node's outgoing and incoming calls.
 func (m *node) callsInFlight() []*call {

@@ -307,11 +307,9 @@ func (r *Router) Pause(ctx context.Context, changed <-chan struct{}) error {
 }
 
 func (r *Router) pauseFor(ctx context.Context, backoff time.Duration, changed <-chan struct{}) error {
-	timer := time.NewTimer(backoff)
-	defer timer.Stop()
 	select {
 	case <-changed:
-	case <-timer.C:
+	case <-time.After(backoff):
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-r.ctx.Done():

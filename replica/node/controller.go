@@ -200,11 +200,9 @@ func (d *controllerRunner) requestLogEnds(req control.LogEndsRequest) {
 // delayHeartbeatResponse delays the response to a heartbeat for HeartbeatInterval, and pings the
 // broker if the connection breaks meanwhile.
 func (d *controllerRunner) delayHeartbeatResponse(ctx context.Context, req control.HeartbeatRequest) {
-	timer := time.NewTimer(d.cfg.HeartbeatInterval)
-	defer timer.Stop()
 	_, elected := d.quorum.Watch()
 	select {
-	case <-timer.C:
+	case <-time.After(d.cfg.HeartbeatInterval):
 		d.parkHeartbeat(ctx, partition.Member{ID: req.Broker, Epoch: req.Epoch}, elected)
 	case <-elected: // the controller may have changed
 	case <-d.ctx.Done():

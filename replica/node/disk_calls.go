@@ -134,15 +134,12 @@ func (c *diskCalls) awaitUnlessHung(ctx context.Context, done <-chan struct{}, t
 		if remaining <= 0 || c.stopIsBlocked(blockedStopTimeout+slack()) {
 			return chans.IsClosed(done)
 		}
-		timer := time.NewTimer(min(remaining, time.Second))
 		select {
 		case <-done:
-			timer.Stop()
 			return true
 		case <-ctx.Done():
-			timer.Stop()
 			return false
-		case <-timer.C:
+		case <-time.After(min(remaining, time.Second)):
 		}
 	}
 }

@@ -132,9 +132,7 @@ func (n *Node) awaitLeaderEpochs(ctx context.Context, parts []replica.FetchParti
 				break
 			}
 			if timeout == nil {
-				timer := time.NewTimer(metadataWaitTimeout)
-				defer timer.Stop()
-				timeout = timer.C
+				timeout = time.After(metadataWaitTimeout)
 			}
 			wait := view.metadataChanged
 			if view.roleChangesApplied != nil {

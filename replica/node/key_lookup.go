@@ -103,12 +103,10 @@ func (r *Replica) lookUpKeys(ctx context.Context, q keyindex.Query) (keyindex.Re
 	if !errors.Is(err, keyindex.ErrBehind) {
 		return result, err
 	}
-	timeout := time.NewTimer(maxLookupWait)
-	defer timeout.Stop()
 	select {
 	case <-updated:
 		return k.lookUpOrScan(ctx, q)
-	case <-timeout.C:
+	case <-time.After(maxLookupWait):
 	case <-ctx.Done():
 	}
 	return result, err

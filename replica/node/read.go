@@ -220,9 +220,7 @@ func (n *Node) leaderReplica(ctx context.Context, id partition.ID, epoch log.Epo
 			return nil, nil, code
 		}
 		if code != partition.NotLeader && timeout == nil {
-			timer := time.NewTimer(metadataWaitTimeout)
-			defer timer.Stop()
-			timeout = timer.C
+			timeout = time.After(metadataWaitTimeout)
 		}
 		select {
 		case <-wait:

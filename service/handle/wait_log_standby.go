@@ -97,16 +97,14 @@ func (b *waitLogStandby) take(id partition.ID) *followedLog {
 // partitions for that time. It does not wait if they stand still anyway.
 func (b *waitLogStandby) awaitLoaded() {
 	for b.cfg.Consumer.InstanceID == "" { // the partitions of a static member wait for it
-		timer := time.NewTimer(ownerCheckInterval)
 		select {
-		case <-timer.C:
+		case <-time.After(ownerCheckInterval):
 			if b.othersOwnPartitions() {
 				continue
 			}
 		case <-b.loaded:
 		case <-b.readCtx.Done():
 		}
-		timer.Stop()
 		return
 	}
 }

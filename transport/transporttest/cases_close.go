@@ -129,12 +129,11 @@ func (s *suite) testClosingCalleeAbortsCall() {
 	closed := make(chan error, 1)
 	go func() { closed <- callee.Close() }()
 	receiveWithTimeout(s, "the handler's ctx to end", canceled)
-	pause := time.NewTimer(20 * time.Millisecond)
 	select {
 	case <-closed:
 		s.Error("Close has returned while a handler runs")
 		closed <- nil
-	case <-pause.C:
+	case <-time.After(20 * time.Millisecond):
 	}
 	close(release)
 	if err := receiveWithTimeout(s, "Close to return", closed); err != nil {

@@ -174,9 +174,7 @@ func (n *faultyNode) awaitDelivery(ctx context.Context, to transport.Addr, d tim
 		if d <= 0 {
 			return nil
 		}
-		timer := time.NewTimer(d)
-		defer timer.Stop()
-		arrived = timer.C
+		arrived = time.After(d)
 	}
 	select {
 	case <-arrived:

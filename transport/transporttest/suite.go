@@ -131,11 +131,9 @@ const waitTimeout = 30 * time.Second
 // receiveWithTimeout receives from ch, and fails the test if that takes longer than waitTimeout.
 func receiveWithTimeout[T any](s *suite, what string, ch <-chan T) (v T) {
 	s.Helper()
-	timer := time.NewTimer(waitTimeout)
-	defer timer.Stop()
 	select {
 	case v = <-ch:
-	case <-timer.C:
+	case <-time.After(waitTimeout):
 		s.Fatalf("waited %v for %s", waitTimeout, what)
 	}
 	return v

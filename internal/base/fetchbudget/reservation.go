@@ -142,11 +142,9 @@ func (r *Reservation) Await(ctx context.Context) bool {
 	w := b.enqueue(r, max(r.wantedBytes, b.responseBytes()))
 	b.mu.Unlock()
 
-	timer := time.NewTimer(MaxWait)
-	defer timer.Stop()
 	select {
 	case <-w.granted:
-	case <-timer.C:
+	case <-time.After(MaxWait):
 		b.disconnectStalled(b.classOf(w.bytes))
 	case <-ctx.Done():
 	}

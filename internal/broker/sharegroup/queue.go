@@ -54,12 +54,10 @@ func (q *queue) awaitHead(ctx context.Context, deadline time.Time) bool {
 		return true
 	default:
 	}
-	timer := time.NewTimer(max(time.Until(deadline), 1))
-	defer timer.Stop()
 	select {
 	case q.head <- struct{}{}:
 		return true
-	case <-timer.C:
+	case <-time.After(max(time.Until(deadline), 1)):
 	case <-ctx.Done():
 	}
 	return false

@@ -296,11 +296,9 @@ func (m *memberProxy) sendHeartbeat(req group.HeartbeatRequest) {
 // awaitJoined waits up to joinTimeout for the coordinator to accept the member. It returns an error
 // code, or 0 on success.
 func (m *memberProxy) awaitJoined(ctx context.Context) int16 {
-	timer := time.NewTimer(joinTimeout)
-	defer timer.Stop()
 	select {
 	case <-m.joinCompleted:
-	case <-timer.C:
+	case <-time.After(joinTimeout):
 		return errcode.CoordinatorNotAvailable
 	case <-ctx.Done():
 		return errcode.CoordinatorNotAvailable
@@ -332,11 +330,9 @@ func (m *memberProxy) awaitFirstAssignment(ctx context.Context, timeout time.Dur
 
 // await waits until event is closed, the timeout expires or the member ends.
 func (m *memberProxy) await(ctx context.Context, event <-chan struct{}, timeout time.Duration) {
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
 	select {
 	case <-event:
-	case <-timer.C:
+	case <-time.After(timeout):
 	case <-m.ctx.Done():
 	case <-ctx.Done():
 	}

@@ -200,11 +200,9 @@ func (mc *metadataCache) serveMetadata(ctx context.Context, to transport.Addr, r
 		image, changed = mc.currentImage()
 	}
 	if r.After >= image.Offset && image.Cluster == r.Cluster {
-		timer := time.NewTimer(time.Duration(r.MaxWaitMs) * time.Millisecond)
-		defer timer.Stop()
 		select {
 		case <-changed:
-		case <-timer.C:
+		case <-time.After(time.Duration(r.MaxWaitMs) * time.Millisecond):
 		case <-ctx.Done():
 			return image, ctx.Err()
 		}
