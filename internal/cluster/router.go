@@ -218,8 +218,9 @@ func (r *Router) callAndObserve(ctx context.Context, b partition.Broker, f trans
 		return r.callBroker(ctx, b, f)
 	}
 	number := r.reachability.begin(b.ID, pendingRequest{sent: time.Now(), maxWait: maxWait, poll: idle.PollOf(ctx)})
+	// A ping may overtake a member's heartbeat, which the coordinator holds. A needless retry could cost the lease.
 	send := r.callBroker
-	if r.Silence == 0 && r.reachability.countedSilence(b.ID) >= longSilence {
+	if r.Silence == 0 && maxWait != unknownWait && r.reachability.countedSilence(b.ID) >= longSilence {
 		send = r.lossDetector.call
 	}
 	got, err := send(ctx, b, f)
