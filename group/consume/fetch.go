@@ -309,6 +309,9 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 		c.fetch.sessions[b] = s
 	}
 	f := &fetchRequest{broker: b, limits: c.fetchLimitsFor(b), session: s, sessionGeneration: s.generation, started: now}
+	if f.limits.Slow() { // a large batch must stay first until the timeout fits it, because a small one resets that
+		slices.SortStableFunc(parts, func(a, b *partitionState) int { return a.receivedAt.Compare(b.receivedAt) })
+	}
 	maxBytes := int32(min(c.prefetchLimit(), f.limits.Bytes()))
 	listed := make([]partition.ReadPartition, len(parts))
 	for i, p := range parts {
@@ -352,7 +355,7 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 		return // the session was reset while this request was in flight
 	}
 	if err != nil || resp.Lost {
-		c.resetFetchSession(f, now, !f.canceledByConsumer)
+		c.resetFetchSession(f, now, !f.canceledByConsumer && !f.timedOut) // backoffs would let some partitions overtake
 		return
 	}
 	if resp.Session != 0 {
@@ -372,6 +375,7 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 			c.fetch.queue.push(p)
 			continue
 		}
+		p.receivedAt = now
 		c.addBufferedBytes(p, p.bufferedBytes-before)
 		c.readyQueue.push(p)
 		filled = append(filled, p)

@@ -27,8 +27,9 @@ type fetcher struct {
 	scheduler      *replica.FetchScheduler[*Replica]
 	loops          [replica.Ack + 1]fetchLoop
 	flushWait      flushWait
-	adaptiveLimits pace.Pace  // request size and timeout, adapted to the link to the leader
-	lastPoll       *idle.Poll // of the latest incremental fetch; nil if a full fetch has begun since
+	adaptiveLimits pace.Pace     // request size and timeout, adapted to the link to the leader
+	minTimeout     time.Duration // grows while a partition gets no records, although the small batches of others arrive
+	lastPoll       *idle.Poll    // of the latest incremental fetch; nil if a full fetch has begun since
 }
 
 // followedReplica is the scheduler's handle for a replica.
@@ -137,7 +138,7 @@ func (f *fetcher) beginFetchCall(kind replica.FetchKind) context.Context {
 	c.limitsAtCallStart = f.adaptiveLimits
 	c.timedOut, c.interrupted = false, false
 	c.renewContext(f.ctx)
-	timeout := c.limitsAtCallStart.Limit() + f.slack()
+	timeout := max(c.limitsAtCallStart.Limit(), f.minTimeout) + f.slack()
 	switch kind {
 	case replica.Incremental:
 		return c.ctx // see beginPoll
@@ -163,7 +164,7 @@ func (f *fetcher) beginPoll(r *fetchRound) *idle.Poll {
 	if full, _, _ := f.scheduler.Count(); full > 0 || len(r.req.Partitions) > 0 {
 		previous = nil
 	}
-	timeout := f.loops[replica.Incremental].limitsAtCallStart.Limit() + f.cfg.FetchWait + f.slack()
+	timeout := max(f.loops[replica.Incremental].limitsAtCallStart.Limit(), f.minTimeout) + f.cfg.FetchWait + f.slack()
 	f.lastPoll = idle.NewPoll(r.ctx, timeout, idle.ConditionOf(f.peers), previous)
 	return f.lastPoll
 }
@@ -285,6 +286,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 	f.mu.Lock()
 	if errors.Is(err, ErrUnreachable) {
 		f.adaptiveLimits = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
+		f.minTimeout = 0
 	}
 	failed := !c.interrupted && err != errNothingToFetch && kind != replica.Ack // a full fetch repeats an ack
 	timedOut := c.timedOut && !c.interrupted && kind != replica.Ack
@@ -301,6 +303,9 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if kind == replica.Full { // a partition that falls behind leaves the ISR, and then uses this loop
+		f.minTimeout = min(max(2*f.minTimeout, f.cfg.CallTimeout/2), pace.Longest)
+	}
 	if f.adaptiveLimits != c.limitsAtCallStart {
 		return // the other loop also timed out, and has already adapted the limits
 	}
@@ -316,7 +321,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 func (f *fetcher) extraTimeout() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.adaptiveLimits.Limit() - f.cfg.CallTimeout
+	return max(f.adaptiveLimits.Limit(), f.minTimeout) - f.cfg.CallTimeout
 }
 
 // minPingInterval spaces out the pings if the transport reports timeouts without waiting.

@@ -59,7 +59,8 @@ type requestStatus struct {
 	inFlight bool
 	backoff  time.Duration
 	retryAt  time.Time
-	err      error // a failure that retrying is unlikely to fix
+	timeout  time.Duration // for the next batch; the stream's own shrinks whenever a smaller one arrives
+	err      error         // a failure that retrying is unlikely to fix
 }
 
 func (c *cursor) statusOf(sweep bool) *requestStatus {
@@ -193,7 +194,9 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 	out := &fetch{streamID: id, requests: slices.Concat(requests[first:], requests[:first])}
 	req := partition.ReadRequest{MaxWaitMs: int32(fetchMaxWait.Milliseconds()), MinBytes: 1, MaxBytes: int32(s.Bytes())}
 	positions := make([]log.Offset, len(requests))
+	timeout := s.Limit()
 	for i, r := range out.requests {
+		timeout = max(timeout, r.cursor.statusOf(id.sweep).timeout)
 		req.Partitions = append(req.Partitions, partition.ReadPartition{ID: r.cursor.Source.ID, Epoch: r.epoch, From: r.from, MaxBytes: req.MaxBytes})
 		if !id.sweep {
 			positions[i] = r.cursor.Next
@@ -206,7 +209,7 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 	if asked := slices.Concat(req.Partitions[rest:], req.Partitions[:rest]); !slices.Equal(asked, s.lastRequests) {
 		s.lastPoll, s.lastRequests = nil, asked
 	}
-	callCtx := idle.NewPoll(ctx, fetchMaxWait+s.Limit()+busy.Slack(), f.router.Link, s.lastPoll)
+	callCtx := idle.NewPoll(ctx, fetchMaxWait+timeout+busy.Slack(), f.router.Link, s.lastPoll)
 	s.lastPoll = callCtx
 	f.fetches.Go(func() {
 		started := time.Now()
@@ -254,11 +257,17 @@ func (f *fetcher) handleFetch(done *fetch) {
 		if status.inFlight = false; !f.state.isCurrent(c) {
 			continue
 		}
+		isRepeat := !done.sweep && r.from < c.Next
 		err := errRetry
 		if done.err == nil {
 			err = f.handleAnswer(done.sweep, r, done.answers[i], done.data[i])
+		} else if done.timedOut {
+			status.timeout = min(max(2*status.timeout, fetchTimeout/2), pace.Longest)
 		}
 		if err == nil {
+			if !isRepeat && len(done.data[i]) > 0 || r.from >= done.answers[i].Stable() {
+				status.timeout = min(status.timeout, 4*done.took)
+			}
 			status.backoff, status.err = 0, nil
 			continue
 		}

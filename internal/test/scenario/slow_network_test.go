@@ -3,12 +3,14 @@ package scenario
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
@@ -201,5 +203,89 @@ func TestProducerDeliversAllRecordsOverSlowLink(t *testing.T) {
 		require.NoError(t, err)
 		require.Greater(t, time.Since(begin), 40*time.Second)
 		require.Less(t, time.Since(begin), 50*time.Second, "few records are sent twice")
+	})
+}
+
+// Small responses arrive between the timeouts: the batch that a table fetches again after a failure, and the
+// records of another partition. They must not keep the timeout too short for the large batch.
+func TestReadersGetLargeBatchAmongSmallOnesOnSlowLink(t *testing.T) {
+	for _, reader := range []string{"table", "consumer"} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+			defer cancel()
+			c := samsatest.Start(t, 1)
+			own := c.Broker(1).Client()
+			require.NoError(t, own.CreateTopic(ctx, samsa.TopicConfig{Name: "maps", Partitions: 2, Compact: true}))
+			producer, err := own.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+			require.NoError(t, err)
+			send := func(p samsa.PartitionID, key string, size int) error {
+				value := `"` + strings.Repeat("x", size) + `"`
+				_, err := producer.Send(ctx, samsa.Record{Topic: "maps", Partition: p, Key: []byte(key), Value: []byte(value)})
+				return err
+			}
+			require.NoError(t, send(1, "small", 1))
+			require.NoError(t, send(1, "large", 900_000))
+			go func() {
+				for sleep.For(ctx, time.Second) {
+					_ = send(0, "busy", 1) // fails only when the test ends
+				}
+			}()
+			client, err := c.Dial(ctx)
+			require.NoError(t, err)
+			c.Bandwidth(1, 0, 500_000)
+
+			if reader == "table" {
+				table, err := samsa.JSON[string]("maps").OpenTable(ctx, client)
+				require.NoError(t, err)
+				value, _, err := table.Get("large")
+				require.NoError(t, err)
+				require.Len(t, value, 900_000)
+				require.NoError(t, table.Close())
+				return
+			}
+			consumer, err := client.NewConsumer(samsa.ConsumerConfig{Topics: []string{"maps"}, AllPartitions: true})
+			require.NoError(t, err)
+			for key := ""; key != "large"; {
+				records, err := consumer.Poll(ctx, 1)
+				require.NoError(t, err)
+				key = string(records[0].Key)
+			}
+		})
+	}
+}
+
+func TestFollowerGetsLargeBatchAmongSmallOnesOnSlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, c := t.Context(), samsatest.Start(t, 3)
+		client := c.Broker(1).Client()
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "maps", Partitions: 9}))
+		describe := func(p samsa.PartitionID) samsa.PartitionInfo {
+			info, err := client.Topic("maps").Partition(p).Info(ctx)
+			require.NoError(t, err)
+			return info
+		}
+		var led []samsa.PartitionID
+		for p := range samsa.PartitionID(9) {
+			if describe(p).Leader == 1 {
+				led = append(led, p)
+			}
+		}
+		require.Len(t, led, 3)
+		producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+		require.NoError(t, err)
+		for _, p := range led[:2] {
+			go func() {
+				for sleep.For(ctx, time.Second) {
+					_, _ = producer.Send(ctx, samsa.Record{Topic: "maps", Partition: p}) // fails only when the test ends
+				}
+			}()
+		}
+		time.Sleep(3 * time.Second)
+
+		c.Bandwidth(1, 3, 500_000)
+		_, err = producer.Send(ctx, samsa.Record{Topic: "maps", Partition: led[2], Value: make([]byte, 900_000)})
+		require.NoError(t, err)
+		time.Sleep(2 * time.Minute)
+		require.Len(t, describe(led[2]).ISR, 3)
 	})
 }
