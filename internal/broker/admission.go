@@ -84,8 +84,7 @@ func (i *incarnation) admit(ctx context.Context, stamp *identity.Stamp, need ide
 	if verdict := identity.Check(i, stamp, need); verdict != identity.Pending {
 		return verdict
 	}
-	timeout := time.NewTimer(identity.RegistrationWait)
-	defer timeout.Stop()
+	timeout := time.After(identity.RegistrationWait)
 	for {
 		_, changed := i.node.Changed()
 		if verdict := identity.Check(i, stamp, need); verdict != identity.Pending {
@@ -93,7 +92,7 @@ func (i *incarnation) admit(ctx context.Context, stamp *identity.Stamp, need ide
 		}
 		select {
 		case <-changed:
-		case <-timeout.C:
+		case <-timeout:
 			return identity.Pending
 		case <-ctx.Done():
 			return identity.Pending

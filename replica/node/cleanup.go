@@ -66,14 +66,13 @@ func (n *Node) FinishInitialCleanup(ctx context.Context) {
 	}
 	n.warnIfStoppingBeforeUpgradeCompletes()
 	n.initialCleanup.runNow()
-	timeout := time.NewTimer(finishCleanupTimeout)
-	defer timeout.Stop()
+	timeout := time.After(finishCleanupTimeout)
 	for _, done := range []chan struct{}{n.initialCleanup.retentionDone, n.initialCleanup.compactionDone} {
 		select {
 		case <-done:
 		case <-n.ctx.Done():
 		case <-ctx.Done():
-		case <-timeout.C:
+		case <-timeout:
 			n.logger.Warn("broker stopped before its first cleanup was complete; obsolete records kept", "broker", n.self,
 				"remedy", "if this repeats, keep the program running longer")
 			return

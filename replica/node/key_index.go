@@ -179,12 +179,11 @@ func (k *keyIndexer) serveRequests() {
 
 // advanceFor serves requests for some time, without retrying the runs that did not fit on the disk.
 func (k *keyIndexer) advanceFor(d time.Duration) {
-	timeout := time.NewTimer(d)
-	defer timeout.Stop()
+	timeout := time.After(d)
 	for {
 		select {
 		case <-k.requested:
-		case <-timeout.C:
+		case <-timeout:
 			return
 		case <-k.replica.ctx.Done():
 			return
