@@ -28,7 +28,8 @@ type fetcher struct {
 	loops          [replica.Ack + 1]fetchLoop
 	flushWait      flushWait
 	adaptiveLimits pace.Pace     // request size and timeout, adapted to the link to the leader
-	minTimeout     time.Duration // grows while a partition gets no records, although the small batches of others arrive
+	starved        partition.ID  // lags, but got no records from the last full fetch; zero if there is none
+	minTimeout     time.Duration // of full fetches; grows until that partition is served, whatever else arrives
 	lastPoll       *idle.Poll    // of the latest incremental fetch; nil if a full fetch has begun since
 }
 
@@ -164,7 +165,7 @@ func (f *fetcher) beginPoll(r *fetchRound) *idle.Poll {
 	if full, _, _ := f.scheduler.Count(); full > 0 || len(r.req.Partitions) > 0 {
 		previous = nil
 	}
-	timeout := max(f.loops[replica.Incremental].limitsAtCallStart.Limit(), f.minTimeout) + f.cfg.FetchWait + f.slack()
+	timeout := f.loops[replica.Incremental].limitsAtCallStart.Limit() + f.cfg.FetchWait + f.slack()
 	f.lastPoll = idle.NewPoll(r.ctx, timeout, idle.ConditionOf(f.peers), previous)
 	return f.lastPoll
 }
@@ -303,8 +304,8 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if kind == replica.Full { // a partition that falls behind leaves the ISR, and then uses this loop
-		f.minTimeout = min(max(2*f.minTimeout, f.cfg.CallTimeout/2), pace.Longest)
+	if kind == replica.Full && f.starved != (partition.ID{}) { // a partition that falls behind leaves the ISR, and then uses this loop
+		f.minTimeout = min(max(2*f.minTimeout, f.cfg.CallTimeout/8), pace.Longest) // starts low, so that random loss has little effect
 	}
 	if f.adaptiveLimits != c.limitsAtCallStart {
 		return // the other loop also timed out, and has already adapted the limits

@@ -143,13 +143,17 @@ func (f *fetcher) fetchAndApply(r *fetchRound) error {
 func (f *fetcher) reportResponseToScheduler(now time.Time, r *fetchRound, data [][]byte) {
 	f.mu.Lock()
 	actions := f.scheduler.HandleResponse(now, &r.plan, &r.resp)
-	starved := false
+	var starved partition.ID // the same as before if possible, and otherwise the first
 	for i := range r.plan.Asks {
 		a := &r.plan.Asks[i]
 		a.News = r.resp.Partitions[a.At].HasUpdate(partitionBatches(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
-		starved = starved || len(partitionBatches(data, a.At)) == 0 && r.resp.Partitions[a.At].End > a.Part.Fetch
+		isStarved := len(partitionBatches(data, a.At)) == 0 && r.resp.Partitions[a.At].End > a.Part.Fetch
+		if isStarved && (starved == partition.ID{} || a.Part.ID == f.starved) {
+			starved = a.Part.ID
+		}
 	}
-	if r.plan.Lane == replica.Full && !starved || !f.adaptiveLimits.Slow() {
+	if r.plan.Lane == replica.Full && (starved != f.starved || starved == partition.ID{}) {
+		f.starved = starved
 		f.minTimeout = min(f.minTimeout, 2*now.Sub(r.sentAt))
 	}
 	f.scheduler.RecordUpdates(now, &r.plan)

@@ -285,7 +285,7 @@ func TestFollowerGetsLargeBatchAmongSmallOnesOnSlowLink(t *testing.T) {
 		c.Bandwidth(1, 3, 500_000)
 		_, err = producer.Send(ctx, samsa.Record{Topic: "maps", Partition: led[2], Value: make([]byte, 900_000)})
 		require.NoError(t, err)
-		time.Sleep(2 * time.Minute)
+		time.Sleep(4 * time.Minute)
 		require.Len(t, describe(led[2]).ISR, 3)
 	})
 }
