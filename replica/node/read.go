@@ -220,7 +220,9 @@ func (n *Node) leaderReplica(ctx context.Context, id partition.ID, epoch log.Epo
 			return nil, nil, code
 		}
 		if code != partition.NotLeader && timeout == nil {
-			timeout = time.After(metadataWaitTimeout)
+			timer := time.NewTimer(metadataWaitTimeout)
+			defer timer.Stop()
+			timeout = timer.C
 		}
 		select {
 		case <-wait:
