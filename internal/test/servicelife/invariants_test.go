@@ -1,7 +1,9 @@
 package servicelife
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -204,10 +206,24 @@ func (sim *simulation) measureResources() (u resourceUsage) {
 	return u
 }
 
+// syncReserves makes the fake disks forget the sectors that a broker has truncated from its reserve. They keep
+// those in memory for a power failure, because a broker does not sync that truncation.
+func (sim *simulation) syncReserves() {
+	for _, id := range sim.cluster.Brokers() {
+		f, err := sim.cluster.Disk(id).Open(filepath.Join("samsa", "reserve"))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		sim.must(err)
+		sim.must(errors.Join(f.Sync(), f.Close()))
+	}
+}
+
 // checkResources compares the resource usage of the long-running service with that of a restarted
 // one on the same data. Both measurements include the model and the fake disks, so the difference
 // is the growth caused by uptime alone.
 func (sim *simulation) checkResources() {
+	sim.syncReserves()
 	aged := sim.measureResources()
 	sim.stopRemote()
 	sim.shutDown()
@@ -215,6 +231,7 @@ func (sim *simulation) checkResources() {
 	sim.startWorkers()
 	sim.sleep(cleanupLimit)
 	sim.checkInvariants()
+	sim.syncReserves()
 	fresh := sim.measureResources()
 	sim.logEvent("resources: %+v before the restart, %+v after it", aged, fresh)
 	// The allowances cover bounded caches and brokers that have different roles after the restart.
