@@ -17,7 +17,7 @@ import (
 // retries until none is left. At most one goroutine runs it at a time.
 func (c *Consumer) resolveStartOffsets() {
 	for backoff := time.Duration(0); ; backoff = min(max(2*backoff, initialBackoff), maxBackoff) {
-		if c.ctx.Err() != nil || backoff > 0 && !sleep.For(c.ctx, backoff) {
+		if !sleep.For(c.ctx, backoff) {
 			return
 		}
 		c.mu.Lock()

@@ -11,14 +11,14 @@ func For(ctx context.Context, d time.Duration) bool { return UntilEvent(ctx, nil
 
 // UntilEvent waits for a receive from event, but at most for d. It returns false if ctx ends first.
 func UntilEvent(ctx context.Context, event <-chan struct{}, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
+	if d <= 0 { // in virtual time, a timer that has already expired can crash the race detector of Go 1.26
+		return ctx.Err() == nil
+	}
 	select {
 	case <-event:
-		return true
-	case <-timer.C:
-		return true
+	case <-time.After(d):
 	case <-ctx.Done():
 		return false
 	}
+	return true
 }
