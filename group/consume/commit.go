@@ -236,11 +236,14 @@ func (c *Consumer) handleCommitResponse(commitErr *CommitError, commits []pendin
 
 // recordAttempt records the outcome of a failed commit attempt, and reports whether to retry.
 func (e *CommitError) recordAttempt(code partition.Code, err error) (retry bool) {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		err = errors.New("the group's coordinator did not answer") // the attempt timed out, not the caller's context
+		if previous, ok := e.Err.(partition.Code); ok {
+			err = fmt.Errorf("%w; the last response was: %s", err, previous.Error())
+		}
+	}
 	if err != nil {
 		e.Unknown, e.Err = true, err
-		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-			e.Err = errors.New("the group's coordinator did not answer") // the attempt timed out, not the caller's context
-		}
 		return true
 	}
 	e.Err = code

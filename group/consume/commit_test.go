@@ -345,3 +345,25 @@ func TestRetriedCommitReportsTheErrorOfItsLastAttempt(t *testing.T) {
 		require.ErrorIs(t, err, ErrOutcomeUnknown, "the first attempt may have succeeded")
 	})
 }
+
+func TestCommitThatGivesUpDuringRetryNamesLastResponse(t *testing.T) {
+	const unanswered = "context deadline exceeded: the group's coordinator did not answer"
+	for timeout, want := range map[time.Duration]string{
+		50 * time.Millisecond:  unanswered,
+		250 * time.Millisecond: unanswered + "; the last response was: disk full",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeCluster()
+			f.diskDelay = 100 * time.Millisecond
+			f.injectFault = func(string) (partition.Code, error) { return partition.DiskFull, nil }
+			c := newUnstartedConsumer(t, manualCommitConfig(), f, 1)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+
+			var commitErr *CommitError
+			require.ErrorAs(t, c.CommitAt(ctx, Position{Place: testTopicPartition(0)}), &commitErr)
+			require.EqualError(t, commitErr.Err, want)
+			require.True(t, commitErr.Unknown)
+		})
+	}
+}

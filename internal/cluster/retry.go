@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -66,15 +67,19 @@ func (r *Router) RetryCoordinator(ctx context.Context, p RetryPolicy, attempt At
 			return err, nil
 		case expired:
 			err = errNoResponse
+			if previous, ok := last.(partition.Code); ok { // giving up may have cut this attempt short
+				err = fmt.Errorf("%w; the last response was: %s", err, previous.Error())
+			}
 			timeout *= 2
 		}
+		last = err
 
 		wait := max(min(backoff, remaining()), 1) // positive, so that the timer always blocks
 		if cause := r.backOff(ctx, p, wait, changed); cause != nil {
-			return err, cause
+			return last, cause
 		}
 		if remaining() <= 0 {
-			return err, produce.ErrTimeout
+			return last, produce.ErrTimeout
 		}
 		backoff = min(2*backoff, cmp.Or(p.MaxBackoff, defaultBackoff))
 	}

@@ -2,10 +2,16 @@ package cluster_test
 
 import (
 	"context"
+	"log/slog"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/test/retrytest"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -25,4 +31,31 @@ func TestAdminCallRetriesCoordinatorUntilContextEnds(t *testing.T) {
 		"context canceled": "3 in 25ms: no controller has answered: context canceled",
 		"router closed":    "3 in 25ms: closed",
 	})
+}
+
+// An unchangingView is metadata that never changes, and that nobody reads.
+type unchangingView struct{ cluster.View }
+
+func (unchangingView) Changed() (log.Offset, <-chan struct{}) { return 0, nil }
+
+func TestRetryCoordinatorThatGivesUpDuringRetryNamesLastResponse(t *testing.T) {
+	for timeout, want := range map[time.Duration]string{
+		50 * time.Millisecond:  "the coordinator did not respond",
+		250 * time.Millisecond: "the coordinator did not respond; the last response was: disk full",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := cluster.New(unchangingView{}, nil, slog.New(slog.DiscardHandler))
+			defer r.Close()
+			last, stopped := r.RetryCoordinator(t.Context(), cluster.RetryPolicy{Timeout: timeout}, func(ctx context.Context) (partition.Code, error) {
+				select {
+				case <-time.After(100 * time.Millisecond):
+					return partition.DiskFull, nil
+				case <-ctx.Done():
+					return partition.OK, ctx.Err()
+				}
+			})
+			require.EqualError(t, last, want)
+			require.EqualError(t, stopped, "delivery timeout passed")
+		})
+	}
 }

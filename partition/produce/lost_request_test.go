@@ -67,3 +67,32 @@ func TestSuddenlySlowLinkIsMistakenForLossOnlyOnce(t *testing.T) {
 		}
 	})
 }
+
+// The round trip is long enough for each deadline to pass while a retry is in flight.
+func TestSendThatGivesUpDuringRetryNamesLastResponse(t *testing.T) {
+	for name, tt := range map[string]struct {
+		callerTimeout time.Duration
+		want          string
+	}{
+		"context":          {250 * time.Millisecond, "context deadline exceeded: no answer; the last response was: disk full"},
+		"delivery timeout": {time.Hour, "delivery timeout passed: no answer; the last response was: disk full"},
+		"first attempt":    {50 * time.Millisecond, "context deadline exceeded: no answer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeCluster()
+				f.delay = 100 * time.Millisecond
+				f.injectFault = func(context.Context, int) injectedProduceResult {
+					return injectedProduceResult{code: partition.DiskFull}
+				}
+				p := startProducer(t, Config{DeliveryTimeout: 400 * time.Millisecond}, f)
+				ctx, cancel := context.WithTimeout(t.Context(), tt.callerTimeout)
+				defer cancel()
+
+				_, err := p.SendSync(ctx, newRecord("a"))
+				require.EqualError(t, err, "send to t/0: outcome unknown: "+tt.want)
+				require.NotErrorIs(t, err, partition.DiskFull, "that code would claim that nothing was written")
+			})
+		})
+	}
+}
