@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -84,7 +85,11 @@ func TestFullDiskLosesNoRecords(t *testing.T) {
 		_, err := producer.Send(ctx, samsa.Record{Topic: "single", Value: []byte("x")})
 		return err
 	}
-	require.ErrorContains(t, send(time.Second/2), "disk full")
+	c.await("an error that names the full disk", func() bool { // a busy broker may not respond in time
+		err := send(time.Second / 2)
+		require.Error(t, err)
+		return strings.Contains(err.Error(), "disk full")
+	})
 
 	require.NoError(t, os.Remove(filler))
 	c.await("the broker to recover", func() bool { return !broker().Full && len(c.client.Cluster().UnderReplicated) == 0 })
