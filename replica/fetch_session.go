@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -113,11 +114,7 @@ func (s *FetchSession[P]) Dropped() bool { return s.dropped }
 
 // Drop ends the session and returns all its entries, sorted by partition ID.
 func (s *FetchSession[P]) Drop() []P {
-	ids := make([]partition.ID, 0, len(s.entries))
-	for id := range s.entries {
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, partition.ID.Compare)
+	ids := slices.SortedFunc(maps.Keys(s.entries), partition.ID.Compare)
 	list := make([]P, len(ids))
 	for i, id := range ids {
 		list[i] = s.entries[id].value

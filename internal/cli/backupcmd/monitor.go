@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -75,12 +76,8 @@ func (m *monitor) watch(ctx context.Context, timeout time.Duration, remedy strin
 
 func (m *monitor) cancelIfStalled(ctx context.Context, cancel context.CancelCauseFunc, timeout time.Duration) {
 	limit := max(timeout, minStallLimit)
-	for warned := false; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Second):
-		}
+	warned := false
+	for sleep.For(ctx, time.Second) {
 		m.mu.Lock()
 		switch idle := time.Since(m.lastProgress); {
 		case idle >= limit:

@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -204,10 +205,7 @@ func (m *memberProxy) leaveGroupTemporarily(timeout time.Duration) {
 	m.leavingGroup = true
 	m.mu.Unlock()
 	m.signalRunLoop()
-	select {
-	case <-m.ctx.Done():
-	case <-time.After(timeout):
-	}
+	sleep.For(m.ctx, timeout)
 }
 
 // staysInGroupOnShutdown reports whether the member should stay in its group even if the last

@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/samsalog/samsa/group"
@@ -278,10 +279,7 @@ func (l *clusterConn) sendOffsetFetch(ctx context.Context, r offsets.FetchReques
 	}
 	ids := r.Partitions
 	if ids == nil {
-		for id := range found {
-			ids = append(ids, id)
-		}
-		slices.SortFunc(ids, offsets.CompareID)
+		ids = slices.SortedFunc(maps.Keys(found), offsets.CompareID)
 	}
 	for _, id := range ids {
 		c, ok := found[id]
