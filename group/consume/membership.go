@@ -434,3 +434,6 @@ func (c *Consumer) addPartition(tp TopicPartition, id partition.ID) *partitionSt
 func partitionIDOf(t Topic, n partition.PartitionID) partition.ID {
 	return partition.ID{Topic: t.ID, Partition: n}
 }
+
+// MemberID returns the ID under which the consumer joins its group.
+func (c *Consumer) MemberID() string { return c.cfg.Member }

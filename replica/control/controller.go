@@ -371,3 +371,6 @@ func (c *Controller) markAllPartitionsDirty() {
 		c.markPartitionsDirty(id)
 	}
 }
+
+// SetVoterCount replaces Config.Voters after the quorum has grown or shrunk.
+func (c *Controller) SetVoterCount(n int) { c.cfg.Voters = max(n, 1) }

@@ -21,7 +21,7 @@ import (
 
 // The consumer protocol lets the server choose the client's session timeout and heartbeat interval.
 const (
-	consumerSessionTimeout    = 30 * time.Second
+	ConsumerSessionTimeout    = 30 * time.Second
 	heartbeatInterval         = time.Second
 	revokingHeartbeatInterval = 200 * time.Millisecond // while other members wait for this one to release partitions
 
@@ -260,7 +260,7 @@ func consumerJoinParams(client Client, req *kmsg.ConsumerGroupHeartbeatRequest, 
 		clientID:       client.ID(),
 		clientHost:     client.Host(),
 		topics:         topics,
-		sessionTimeout: consumerSessionTimeout,
+		sessionTimeout: ConsumerSessionTimeout,
 	}
 	params.rebalanceTimeout = time.Duration(max(req.RebalanceTimeoutMillis, 1000)) * time.Millisecond
 	if req.InstanceID != nil {

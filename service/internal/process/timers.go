@@ -266,3 +266,6 @@ func (t *Timers) JobID(key string, a Alarm) string {
 	}
 	return JobID(key, a.Name)
 }
+
+// Snapshot returns a copy of the timers that are set.
+func (t *Timers) Snapshot() []Timer { return slices.Clone(t.current) }
