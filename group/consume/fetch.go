@@ -44,6 +44,7 @@ type fetchState struct {
 	bufferedBytes             int                                    // bytes buffered for partitions that are not paused
 	minFetchSessionPartitions int                                    // fewer partitions than this are fetched without a session
 	idleWait                  time.Duration                          // see idleFetchWait
+	receivedBeforeLoss        map[partition.ID]time.Time             // keeps the order on a slow link, where a large batch can cost the session
 }
 
 // A brokerFetchLimits holds the adaptive request size and timeout for one broker.

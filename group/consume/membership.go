@@ -205,14 +205,19 @@ func (c *Consumer) runRebalanceJobs() {
 // body. The caller must hold mu.
 func (c *Consumer) loseAllPartitions() {
 	c.membership.generation++
+	c.fetch.receivedBeforeLoss = make(map[partition.ID]time.Time)
 	var partitions []TopicPartition
 	for _, p := range c.partitions {
 		if !p.onAssignedNotCalled {
 			partitions = append(partitions, p.name)
 		}
+		c.fetch.receivedBeforeLoss[p.id] = p.receivedAt
 		c.noteRemoval(p)
 		p.removed, p.reader = true, nil
 		p.generation++
+	}
+	for broker := range c.fetch.inFlight { // the responses are of no use, and on a slow link they would delay the join
+		c.cancelFetches(broker)
 	}
 	c.partitions, c.partitionsInProcessing = nil, nil
 	chans.Notify(c.appIdleSignal) // a job that waits for the loop body may be obsolete now
@@ -424,7 +429,7 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 
 // addPartition starts tracking a partition, which has no position yet. The caller must hold mu.
 func (c *Consumer) addPartition(tp TopicPartition, id partition.ID) *partitionState {
-	p := &partitionState{name: tp, id: id}
+	p := &partitionState{name: tp, id: id, receivedAt: c.fetch.receivedBeforeLoss[id]}
 	p.progress = offsetProgress{delivered: unknownOffset, processed: unknownOffset, committed: unknownOffset}
 	p.leader, p.failedLeader = Leader{Epoch: log.NoEpoch}, Leader{Epoch: log.NoEpoch}
 	c.partitions = append(c.partitions, p)

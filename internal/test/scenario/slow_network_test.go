@@ -254,6 +254,47 @@ func TestReadersGetLargeBatchAmongSmallOnesOnSlowLink(t *testing.T) {
 	}
 }
 
+// Heartbeat responses queue behind the attempts to fetch the large batch, so the member loses its session before
+// the timeout has grown enough. It must not start over each time that it rejoins.
+func TestGroupGetsLargeBatchAlthoughAttemptsCostItsSession(t *testing.T) {
+	for _, bitsPerSecond := range []int{300_000, 360_000, 500_000} {
+		t.Run(fmt.Sprint(bitsPerSecond), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+				defer cancel()
+				c := samsatest.Start(t, 1)
+				own := c.Broker(1).Client()
+				require.NoError(t, own.CreateTopic(ctx, samsa.TopicConfig{Name: "maps", Partitions: 4}))
+				producer, err := own.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+				require.NoError(t, err)
+				client, err := c.Dial(ctx)
+				require.NoError(t, err)
+				consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "atlas", Topics: []string{"maps"}})
+				require.NoError(t, err)
+				defer c.Heal()
+
+				go func() {
+					for i := 0; sleep.For(ctx, 2*time.Second); i++ {
+						rec := samsa.Record{Topic: "maps", Partition: samsa.PartitionID(i % 3)}
+						if i == 3 {
+							c.Bandwidth(1, 0, bitsPerSecond)
+							rec = samsa.Record{Topic: "maps", Partition: 3, Value: make([]byte, 900_000)}
+						}
+						_, _ = producer.Send(ctx, rec) // fails only when the test ends
+					}
+				}()
+				for rec, err := range consumer.Records(ctx) {
+					require.NoError(t, err)
+					if len(rec.Value) > 0 {
+						return
+					}
+				}
+				t.Fatal("the large batch has not arrived")
+			})
+		})
+	}
+}
+
 func TestFollowerGetsLargeBatchAmongSmallOnesOnSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := t.Context(), samsatest.Start(t, 3)
@@ -288,4 +329,26 @@ func TestFollowerGetsLargeBatchAmongSmallOnesOnSlowLink(t *testing.T) {
 		time.Sleep(4 * time.Minute)
 		require.Len(t, describe(led[2]).ISR, 3)
 	})
+}
+
+// About half of these deadlines pass while a retry is in flight.
+func TestTransactionNamesFullDiskAtAnyDeadlineOnDistantLink(t *testing.T) {
+	for timeout := 750 * time.Millisecond; timeout < 2*time.Second; timeout += 237 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			c := samsatest.Start(t, 1)
+			require.NoError(t, c.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "maps"}))
+			transactor, err := c.Client().NewTransactor(samsa.TransactorConfig{})
+			require.NoError(t, err)
+			send := func(tx *samsa.Tx) error { return tx.Send(samsa.Record{Topic: "maps", Value: make([]byte, 900_000)}) }
+			require.NoError(t, transactor.Do(t.Context(), send))
+			time.Sleep(time.Second)
+			c.Disk(1).Limit(0)
+			defer c.Disk(1).Limit(-1)
+			c.Delay(1, 0, 200*time.Millisecond)
+
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			require.ErrorContains(t, transactor.Do(ctx, send), "disk full", "after %v", timeout)
+		})
+	}
 }
