@@ -58,6 +58,9 @@ func (tx *Tx) endRequest(id partition.ID, code partition.Code, written bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.partitions[id]
+	if code == partition.TimedOut && tx.ctx.Err() != nil { // the attempt was cut short, so the previous one has the cause
+		code = cmp.Or(p.code, code)
+	}
 	w.partitions[id] = partitionProgress{inFlight: p.inFlight - 1, code: code, written: p.written || written}
 }
 
