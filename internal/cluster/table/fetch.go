@@ -298,5 +298,10 @@ func (f *fetcher) handleAnswer(sweep bool, r request, a partition.ReadAnswer, da
 	if sweep {
 		return f.state.handleSweepResponse(r, batches)
 	}
-	return f.state.handleResponse(f.clock.now(), r, a, batches)
+	warned := f.state.sweepAbandoned
+	err = f.state.handleResponse(f.clock.now(), r, a, batches)
+	if f.state.sweepAbandoned && !warned {
+		f.router.Logger.Warn("table cannot catch up while tombstones expire before it reads them", "topic", f.name, "remedy", "raise the topic's TombstoneRetention")
+	}
+	return err
 }

@@ -41,6 +41,8 @@ type state struct {
 	misplaced *origin
 	// ambiguous is the first tombstone that was taken for a cleanup, but may have been a deletion.
 	ambiguous *origin
+	// sweepAbandoned means that a tombstone may have expired unread during a sweep. That can repeat indefinitely.
+	sweepAbandoned bool
 }
 
 func newState(decode func(*consume.Record) Value) *state {
@@ -135,6 +137,7 @@ func (s *state) applyBatches(now time.Time, r request, a partition.ReadAnswer, b
 		s.apply(c, &rec)
 	})
 	if suspect && skipped > 0 {
+		s.sweepAbandoned = s.sweepAbandoned || c.sweeping
 		c.suspectMissedTombstone()
 	}
 	return err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,6 +82,36 @@ func TestSlowLoadDropsKeysWhoseTombstonesAreGone(t *testing.T) {
 		}
 		table.requireContent(want)
 	})
+}
+
+func TestTableWarnsOnceIfTombstonesKeepExpiringUnread(t *testing.T) {
+	for retention, warnings := range map[time.Duration]int{time.Second: 1, time.Hour: 0} {
+		cfg := samsa.TopicConfig{Name: prices.Name, Compact: true, MaxCompactionLag: time.Second, TombstoneRetention: retention}
+		withFixture(t, cfg, func(f *fixture) {
+			for i := range 100 {
+				f.put(fmt.Sprint(i), i)
+			}
+			var logged strings.Builder
+			client, err := samsa.Dial(f.ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: f, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+			require.NoError(t, err)
+			table, err := prices.OpenTable(f.ctx, client)
+			require.NoError(t, err)
+
+			f.slow.Store(true) // a sweep now outlasts several outages
+			var last samsa.Record
+			for i := range 4 {
+				f.offline.Store(true)
+				last = f.send(fmt.Sprint(i), nil)
+				time.Sleep(tombstoneLifetime)
+				f.offline.Store(false)
+				time.Sleep(20 * time.Second)
+			}
+			require.NoError(t, table.Wait(f.ctx, last))
+			require.NoError(t, table.Close())
+			require.NoError(t, client.Close())
+			require.Equal(t, warnings, strings.Count(logged.String(), "raise the topic's TombstoneRetention"))
+		})
+	}
 }
 
 func TestRecreatedTopicReplacesContentInOneStep(t *testing.T) {
