@@ -28,6 +28,15 @@ const (
 // limit, a running call may use up its Timeout.
 type HandlerOption func(*handle.Config)
 
+// MaxOutage sets how long a handler's records wait for an outage or a deploy to end. For that long, a record
+// does not become a dead letter while no other record succeeds, or because it is well-formed but does not
+// fit the handler's type. See [handle.Config.MaxOutage].
+//
+// In a [Process], each input and each timer has its own outages, whatever the others return.
+func MaxOutage(d time.Duration) HandlerOption {
+	return func(c *handle.Config) { c.MaxOutage = d }
+}
+
 // Handle registers fn as the handler of a consumer group, with the retries, dead letters and order per key
 // of [handle.Run]. A group has one handler in an App, and all instances of the service share its records.
 //

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/samsalog/samsa/internal/topics"
@@ -158,4 +159,11 @@ func StartOver(d Descriptor) string {
 	return fmt.Sprintf("restore the whole service from a backup, or start over from the records that the inputs still have, "+
 		"which repeats the output: stop process %q, and delete the groups %[1]q, %q and %q, and the topics %s",
 		d.Name, inputs, topics.TimerGroup(d.Name), strings.Join(stale, " "))
+}
+
+// LogWarnings logs the result of [Change.Warnings].
+func (c Change) LogWarnings(logger *slog.Logger) {
+	for _, v := range c.Warnings() {
+		logger.Warn("deploy has changed a group", "group", c.Current.Name, "change", v.Rule, "effect", v.Problem, "remedy", v.Remedy)
+	}
 }

@@ -190,3 +190,10 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	defer pause.clearUnlessFailing()()
 	return r.run(ctx, cancelHandlers)
 }
+
+// newAdvertisingConsumer returns a consumer whose member ID lists the features of this release, and
+// the types of its handler.
+func newAdvertisingConsumer(client *samsa.Client, cfg samsa.ConsumerConfig, fingerprint uint32) (*samsa.Consumer, error) {
+	suffix := diagnostics.MemberSuffix(diagnostics.JobControl, diagnostics.KeyState, diagnostics.GroupPause, diagnostics.TypeFeature(fingerprint))
+	return unexported.NewConsumer(client, cfg, suffix)
+}
