@@ -120,7 +120,7 @@ func TestDocumentedRecoveryKeepsRecordsAndOffsets(t *testing.T) {
 func TestDocumentedCloneLeavesOriginalAlone(t *testing.T) {
 	o := newOperator(t)
 	grow := o.documentedCommands("run/cluster.md", "Grow", 3)
-	clone := o.documentedCommands("run/cluster.md", "Clone a cluster for staging", 1)[0]
+	clone := o.documentedCommands("run/cluster.md", "Clone a cluster for staging", 2)
 	o.run(grow[0]...)
 	o.run(grow[1]...)
 	w, finish := o.startWorkload(samsa.TopicConfig{Partitions: 6})
@@ -133,12 +133,12 @@ func TestDocumentedCloneLeavesOriginalAlone(t *testing.T) {
 	}
 	ackedBefore := w.ackedCounts()
 	signalAll(syscall.SIGSTOP)
-	o.run(clone[0])
+	o.run(clone[0]...)
 	signalAll(syscall.SIGCONT)
 
 	staging := &operator{cluster: newCluster(t, nil), ctx: o.ctx, env: o.env, ports: o.ports}
 	staging.dir = o.dir
-	staging.run(clone[1:]...)
+	staging.run(clone[1]...)
 	staging.client = staging.dial(4)
 	staging.awaitCluster([]samsa.BrokerID{1, 2, 3}, 3, 3)
 	for sender, stored := range staging.storedCounts(staging.client) {
