@@ -24,6 +24,7 @@ type link struct {
 	losesMetadata atomic.Bool
 	losesFetches  atomic.Bool
 	confirmations atomic.Int32
+	fetches       atomic.Int32
 }
 
 func (l *link) Join(addr transport.Addr, h transport.Handler) (_ transport.Node, err error) {
@@ -32,6 +33,9 @@ func (l *link) Join(addr transport.Addr, h transport.Handler) (_ transport.Node,
 }
 
 func (l *link) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
+	if req.Kind == protocol.Read.Kind {
+		l.fetches.Add(1)
+	}
 	resp, err := l.Node.Call(ctx, to, req)
 	switch {
 	case err != nil:
@@ -86,6 +90,39 @@ func TestTailDetectsNewEpochBeforeMetadataDoes(t *testing.T) {
 		require.ErrorIs(m, m.read(end), ErrLogChanged)
 		require.False(m, m.tail.cursor.Confirmed)
 		require.NoError(m, m.read(m.resume(false)))
+	})
+}
+
+// resumeWithStaleMetadata resumes under a new epoch, which the client learns of only afterwards.
+func (m *model) resumeWithStaleMetadata() log.Offset {
+	m.link.losesMetadata.Store(true)
+	m.changeEpoch()
+	m.write(2)
+	end := m.resume(true)
+	require.Less(m, m.tail.metadata.Epoch, m.tail.cursor.Source.Epoch)
+	m.link.losesMetadata.Store(false)
+	time.Sleep(2 * time.Minute)
+	require.Equal(m, m.tail.cursor.Source, m.tail.Router.Source(modelTopic.Name, 0))
+	return end
+}
+
+func TestTailContinuesWhenMetadataCatchesUpWithLeader(t *testing.T) {
+	withCurrentTail(t, func(m *model) {
+		end := m.resumeWithStaleMetadata()
+		m.link.fetches.Store(0)
+		require.NoError(m, m.read(end))
+		require.Equal(m, end, m.tail.Position().Next)
+		require.True(m, m.tail.cursor.Confirmed)
+		require.EqualValues(m, 2, m.link.fetches.Load(), "the first response may be from another leader")
+	})
+}
+
+func TestTailIsInterruptedWhenMetadataOvertakesLeader(t *testing.T) {
+	withCurrentTail(t, func(m *model) {
+		end := m.resumeWithStaleMetadata()
+		m.changeEpoch()
+		require.ErrorIs(m, m.read(end), ErrLogChanged)
+		require.NoError(m, m.read(m.resume(true)))
 	})
 }
 

@@ -34,7 +34,7 @@ type Tail struct {
 	rewound   bool
 	missed    log.Offset    // an upper bound of the tombstones missed
 	maxEpoch  log.Epoch     // of the source and its batches
-	metadata  follow.Source // according to the client at the last Resume
+	metadata  follow.Source // according to the client, which may lag behind the leader
 	stable    log.Offset    // at the last Resume
 	resumedAt time.Time
 }
@@ -144,11 +144,16 @@ func (t *Tail) readOneFetch(ctx context.Context, end log.Offset, visit func(*log
 	defer cancel()
 	c, sentAt := &t.cursor, time.Now()
 	a, batches, err := cluster.Scanner{Router: t.Router}.Fetch(ctx, t.Topic, c.Source.ID, c.Next, ScanBytes)
+	metadata := t.Router.Source(t.Topic, t.ID.Partition)
+	if metadata != t.metadata && metadata == c.Source {
+		t.metadata = metadata
+		return ctx.Err() // the log is the same, but stale metadata may have misdirected this fetch
+	}
 	knownEpoch := t.maxEpoch
 	for _, b := range batches {
 		t.maxEpoch = max(t.maxEpoch, b.Epoch())
 	}
-	if t.maxEpoch > knownEpoch || t.Router.Source(t.Topic, t.ID.Partition) != t.metadata || errors.Is(err, partition.OutOfRange) {
+	if t.maxEpoch > knownEpoch || metadata != t.metadata || errors.Is(err, partition.OutOfRange) {
 		c.Interrupt()
 		return cmp.Or(ctx.Err(), ErrLogChanged)
 	} else if err != nil {
