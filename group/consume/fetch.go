@@ -45,6 +45,7 @@ type fetchState struct {
 	minFetchSessionPartitions int                                    // fewer partitions than this are fetched without a session
 	idleWait                  time.Duration                          // see idleFetchWait
 	receivedBeforeLoss        map[partition.ID]time.Time             // keeps the order on a slow link, where a large batch can cost the session
+	minLease                  time.Time                              // no fetch is sent while the lease ends earlier; see raiseMinLease
 }
 
 // A brokerFetchLimits holds the adaptive request size and timeout for one broker.
@@ -155,14 +156,14 @@ func (c *Consumer) planFetches() (requests []*fetchRequest) {
 		return nil
 	}
 	now := time.Now()
-	full := c.fetch.bufferedBytes >= c.cfg.BufferBytes
+	blocked := c.fetch.bufferedBytes >= c.cfg.BufferBytes || c.leaseIsTooShort()
 	wanted := make(map[partition.BrokerID][]*partitionState)
 	var brokers []partition.BrokerID
 	for i, p := range parts {
 		if !c.shouldFetch(p, leaders[i], now) {
 			continue
 		}
-		if full {
+		if blocked {
 			c.fetch.queue.push(p)
 			continue
 		}
@@ -183,7 +184,7 @@ func (c *Consumer) planFetches() (requests []*fetchRequest) {
 		}
 	}
 	for b, s := range c.fetch.sessions {
-		if !full && len(s.pendingPartitions) > 0 && len(c.fetch.inFlight[b]) == 0 {
+		if !blocked && len(s.pendingPartitions) > 0 && len(c.fetch.inFlight[b]) == 0 {
 			requests = append(requests, c.prepareFetch(b, nil, now))
 		}
 	}
@@ -418,6 +419,7 @@ func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Tim
 		l.transferTime /= 2
 		if 2*bytes >= l.Bytes() {
 			l.transferTime = took
+			c.raiseMinLease(now, took)
 		}
 		l.Arrived(bytes, took)
 	case f.canceledByConsumer || c.ctx.Err() != nil:

@@ -24,3 +24,21 @@ func (c *Consumer) fetchWait(l *brokerFetchLimits) time.Duration {
 	}
 	return c.cfg.MaxWait
 }
+
+// raiseMinLease keeps the next fetch from costing the session, after a slow transfer during which no heartbeat got
+// through. Heartbeats may be queueing behind the fetches. The caller must hold mu.
+func (c *Consumer) raiseMinLease(now time.Time, took time.Duration) {
+	m := &c.membership
+	if took > baseRequestTimeout && m.session != nil && m.session.Lease().Before(now.Add(m.sessionTimeout-took)) {
+		c.fetch.minLease = now.Add(min(took+took/2, m.sessionTimeout))
+	}
+}
+
+// leaseIsTooShort reports whether fetches must wait for a heartbeat. The caller must hold mu.
+func (c *Consumer) leaseIsTooShort() bool {
+	if c.fetch.minLease.IsZero() {
+		return false
+	}
+	c.renewFromParkedHeartbeat()
+	return c.membership.session.Lease().Before(c.fetch.minLease)
+}

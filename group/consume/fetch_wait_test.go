@@ -1,11 +1,15 @@
 package consume
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/idle"
 )
 
 func TestIdleFetchWaitNeedsTransportThatDetectsSilence(t *testing.T) {
@@ -57,4 +61,79 @@ func TestIdleConsumerFetchesRarelyAndGetsRecordsAtOnce(t *testing.T) {
 		readRecords(t, t.Context(), c, 1)
 		require.Less(t, time.Since(began), 100*time.Millisecond)
 	})
+}
+
+func TestFetchesWaitForLeaseOnlyAfterSlowTransferWithoutHeartbeat(t *testing.T) {
+	const session = 30 * time.Second
+	for _, tt := range []struct {
+		name           string
+		took, leaseAge time.Duration
+		wantWait       bool
+	}{
+		{"lease covers another transfer", 8 * time.Second, 11 * time.Second, false},
+		{"lease covers it narrowly", 12 * time.Second, 15 * time.Second, true},
+		{"lease does not cover it", 20 * time.Second, 21 * time.Second, true},
+		{"no lease could cover it", 25 * time.Second, 26 * time.Second, true},
+		{"heartbeats get through", 40 * time.Second, 6 * time.Second, false},
+		{"coordinator is down, but the link is fast", baseRequestTimeout, 29 * time.Second, false},
+	} {
+		now := time.Now()
+		c := &Consumer{membership: membership{sessionTimeout: session}}
+		renewAt := func(at time.Time) {
+			c.membership.session = group.ResumeSession(at, group.SessionConfig{Session: session}, group.MemberInfo{})
+		}
+		renewAt(now.Add(-tt.leaseAge))
+		c.raiseMinLease(now, tt.took)
+		require.Equal(t, tt.wantWait, c.leaseIsTooShort(), tt.name)
+		renewAt(now)
+		require.False(t, c.leaseIsTooShort(), tt.name)
+	}
+}
+
+// A parkingCluster is a fakeCluster whose coordinator is in the consumer's process.
+type parkingCluster struct{ *fakeCluster }
+
+func (parkingCluster) PollLink() idle.Condition { return idle.Always }
+
+func (p parkingCluster) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	if req.Epoch > group.Join {
+		idle.Park(ctx, idle.Always).Wait(ctx, nil)
+	}
+	return p.fakeCluster.Heartbeat(ctx, req)
+}
+
+// One member's heartbeat is parked. The other has requested a longer session than the coordinator grants.
+func TestSlowTransfersFollowEachOtherWhileHeartbeatsGetThrough(t *testing.T) {
+	const batchBytes, batches = 900_000, 6
+	for parks, transfer := range map[bool]time.Duration{true: 12 * time.Second, false: 18 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeCluster()
+			f.bytesPerSecond = batchBytes / int(transfer.Seconds())
+			f.assignPartitions(testPartitionID(0))
+			for range batches {
+				f.appendLargeBatch(1, batchBytes)
+			}
+			cfg, cluster := groupConfig(), Cluster(f)
+			if parks {
+				cluster = parkingCluster{f}
+			} else {
+				cfg.SessionTimeout = 5 * time.Minute
+			}
+			c, err := New(cfg, cluster)
+			require.NoError(t, err)
+			defer func() { _ = c.Close(t.Context()) }()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+
+			var arrivals []time.Time
+			for _, err := range c.Records(ctx) {
+				require.NoError(t, err)
+				if arrivals = append(arrivals, time.Now()); len(arrivals) == batches {
+					break
+				}
+			}
+			require.Len(t, arrivals, batches, "parks: %v", parks)
+			require.InDelta(t, (batches-1)*transfer, time.Since(arrivals[0]), float64(time.Second), "parks: %v", parks)
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ type membership struct {
 	diagnostics            func() string  // see SetDiagnostics; may be nil
 	started                bool
 	nextTickAt             time.Time
+	sessionTimeout         time.Duration             // according to the coordinator, because Kafka ignores the member's own
 	heartbeat              heartbeatCall             // the latest one
 	heartbeatResumed       <-chan struct{}           // replaces nextTickAt while that is parked, and is nil otherwise
 	diagnosedHeartbeat     atomic.Pointer[idle.Poll] // that heartbeat, until its diagnostics are outdated
@@ -72,8 +74,9 @@ func (c *Consumer) stepGroupSession(in group.SessionInput) {
 	if ids := out.Assigned; len(ids) > 0 {
 		c.enqueueRebalanceJob(func(generation int) { c.assignPartitions(generation, ids) })
 	}
-	if _, answered := in.(group.Answered); answered {
+	if a, answered := in.(group.Answered); answered {
 		m.warnedLimit = 0
+		m.sessionTimeout = cmp.Or(time.Duration(a.Response.SessionMs)*time.Millisecond, m.sessionTimeout)
 	}
 	if out.Late > m.warnedLimit && m.deferredJoin == nil {
 		m.warnedLimit = out.Late

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -290,6 +291,50 @@ func TestGroupGetsLargeBatchAlthoughAttemptsCostItsSession(t *testing.T) {
 					}
 				}
 				t.Fatal("the large batch has not arrived")
+			})
+		})
+	}
+}
+
+// Each batch takes between half and all of the session timeout, and heartbeat responses queue behind it.
+func TestGroupKeepsItsSessionDuringSeriesOfLargeBatches(t *testing.T) {
+	const batches = 6
+	for _, bitsPerSecond := range []int{350_000, 400_000, 450_000} {
+		t.Run(fmt.Sprint(bitsPerSecond), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+				defer cancel()
+				c := samsatest.Start(t, 1)
+				own := c.Broker(1).Client()
+				require.NoError(t, own.CreateTopic(ctx, samsa.TopicConfig{Name: "maps"}))
+				producer, err := own.NewProducer(samsa.ProducerConfig{})
+				require.NoError(t, err)
+				for range batches {
+					_, err := producer.Send(ctx, samsa.Record{Topic: "maps", Value: make([]byte, 900_000)})
+					require.NoError(t, err)
+				}
+				var losses atomic.Int32
+				consumer, err := c.Client().NewConsumer(samsa.ConsumerConfig{
+					Group: "atlas", Topics: []string{"maps"},
+					OnLost: func([]samsa.TopicPartition) { losses.Add(1) },
+				})
+				require.NoError(t, err)
+				c.Bandwidth(1, 0, bitsPerSecond)
+				defer c.Heal()
+
+				var next samsa.Offset
+				for rec, err := range consumer.Records(ctx) {
+					require.NoError(t, err)
+					require.Equal(t, next, rec.Offset)
+					if next == 0 {
+						losses.Store(0) // the attempts to fetch the first batch may cost a session
+					}
+					if next++; next == batches {
+						break
+					}
+				}
+				require.EqualValues(t, batches, next)
+				require.Zero(t, losses.Load())
 			})
 		})
 	}
