@@ -75,6 +75,16 @@ func (s *Service) Command(ctx context.Context, req Request) (samsa.Record, error
 	return c.recordOf(s.router, command)
 }
 
+// UnlimitedCommand is like [Service.Command] for a job with a due time, but the limit on IDs does not refuse it. The
+// caller must bound the number of such jobs.
+func (s *Service) UnlimitedCommand(ctx context.Context, req Request) (samsa.Record, error) {
+	c, command, err := s.prepare(ctx, req)
+	if err != nil {
+		return samsa.Record{}, err
+	}
+	return c.recordOf(s.router, command)
+}
+
 // prepare validates a request, and sees to it that the topic has a scheduler.
 func (s *Service) prepare(ctx context.Context, req Request) (*candidate, jobtable.Command, error) {
 	if err := s.awaitClock(ctx); err != nil {
