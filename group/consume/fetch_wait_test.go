@@ -128,7 +128,8 @@ func TestSlowTransfersFollowEachOtherWhileHeartbeatsGetThrough(t *testing.T) {
 			var arrivals []time.Time
 			for _, err := range c.Records(ctx) {
 				require.NoError(t, err)
-				if arrivals = append(arrivals, time.Now()); len(arrivals) == batches {
+				arrivals = append(arrivals, time.Now())
+				if len(arrivals) == batches {
 					break
 				}
 			}

@@ -204,7 +204,7 @@ func TestClusterFailsOverFromHungDisk(t *testing.T) {
 					defer release()
 					tr.waitForMoreDeliveries(10, 30*time.Second)
 					time.Sleep(20 * time.Second)
-					tr.waitForMoreDeliveries(10, time.Second+time.Millisecond) // the tenth send can coincide with the poll at 1 s
+					tr.waitForMoreDeliveries(10, time.Second)
 					if after == "restart" {
 						require.NoError(t, cluster.Kill(victim))
 						require.NoError(t, cluster.Restart(t.Context(), victim))

@@ -329,7 +329,8 @@ func TestGroupKeepsItsSessionDuringSeriesOfLargeBatches(t *testing.T) {
 					if next == 0 {
 						losses.Store(0) // the attempts to fetch the first batch may cost a session
 					}
-					if next++; next == batches {
+					next++
+					if next == batches {
 						break
 					}
 				}

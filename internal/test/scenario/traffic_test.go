@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -138,6 +139,7 @@ func (tr *backgroundTraffic) waitForMoreDeliveries(more uint64, timeout time.Dur
 func (tr *backgroundTraffic) waitDelivered(target [trafficPartitions]uint64, timeout time.Duration) {
 	tr.t.Helper()
 	for begin := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		synctest.Wait() // a send may be due at the same instant
 		tr.mu.Lock()
 		read, acked, missing := tr.deliveredPerPartition, tr.ackedPerPartition, false
 		tr.mu.Unlock()
