@@ -23,7 +23,8 @@ import (
 
 // The commits that this release must interoperate with.
 const (
-	latestRelease      = "c35e3280"
+	latestRelease      = "4e0ae32a"
+	releaseOfLevel13   = "c35e3280" // the last one without stamps on requests, and without late writes
 	releaseOfLevel12   = "cca44de4" // the last one without lookups by key
 	releaseOfLevel10   = "a5493e40" // the last one without deferred Joins and share groups
 	releaseWithoutACLs = "9a519f60" // also without job control, state per key and repairs of the metadata log

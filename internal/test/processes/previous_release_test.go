@@ -67,6 +67,12 @@ func (p releaseBinaries) testRecoversUnwrittenSegments(t *testing.T) {
 	}
 }
 
+func TestReleaseOfLevel13InteroperatesWithThisOne(t *testing.T) {
+	p := buildReleaseBinaries(t, releaseOfLevel13)
+	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
+	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
+}
+
 func TestReleaseOfLevel12InteroperatesWithThisOne(t *testing.T) {
 	buildReleaseBinaries(t, releaseOfLevel12).testSharedCluster(t)
 }
@@ -103,6 +109,7 @@ func TestPreviousNestedModulesCompile(t *testing.T) {
 	buildNestedModules(t, "a5493e40", append(modules, "service/backup/s3"))
 	buildNestedModules(t, "cca44de4", append(modules, "service/backup/s3"))
 	buildNestedModules(t, "c35e3280", append(modules, "service/backup/s3"))
+	buildNestedModules(t, "4e0ae32a", append(modules, "service/backup/s3"))
 }
 
 func buildNestedModules(t *testing.T, release string, modules []string) {
