@@ -116,8 +116,9 @@ func (b *Broker) Ready(ctx context.Context) error { return b.core.Ready(ctx) }
 // probe of package service/ops does that. A broker that is not in sync yet still serves its clients.
 //
 // InSync ignores partitions without a leader, and replicas that a reassignment is still copying to
-// this broker. After it has returned nil, it also tolerates a replica that leaves the ISR for up to
-// 10 s, so that a burst of writes does not fail the probes of all brokers together.
+// this broker, unless the groups' offsets have too few replicas without them. After it has returned
+// nil, it also tolerates a replica that leaves the ISR for up to 10 s, so that a burst of writes does
+// not fail the probes of all brokers together.
 //
 // A broker that has left an ISR because its disk is full is not in sync until it has space. With
 // [Config.DisableSelfHealing], neither is a voter with a new disk until [Client.AddVoter] is called. A

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -43,7 +44,7 @@ func (k *Tracker) Applied(now time.Time, t *partition.Table, changed []partition
 		return
 	}
 	for _, id := range changed {
-		if s, ok := t.Partition(id); !ok || !outOfISR(s, k.self) {
+		if !outOfISR(t, id, k.self) {
 			delete(k.graceEnds, id)
 		} else if _, known := k.graceEnds[id]; !known {
 			k.graceEnds[id] = now.Add(GracePeriod)
@@ -59,10 +60,10 @@ func (k *Tracker) Check(now time.Time, t *partition.Table) []partition.ID {
 	}
 	var lagging []partition.ID
 	graceEnds := make(map[partition.ID]time.Time)
-	for id, s := range t.All() {
-		if mustCatchUp(s, k.self) {
+	for id := range t.All() {
+		if mustCatchUp(t, id, k.self) {
 			lagging = append(lagging, id)
-		} else if outOfISR(s, k.self) {
+		} else if outOfISR(t, id, k.self) {
 			graceEnds[id] = time.Time{} // it was not in sync, so it gets no grace once it has a leader
 		}
 	}
@@ -74,7 +75,7 @@ func (k *Tracker) Check(now time.Time, t *partition.Table) []partition.ID {
 
 func (k *Tracker) graceExpired(now time.Time, t *partition.Table) bool {
 	for id, end := range k.graceEnds {
-		if s, ok := t.Partition(id); ok && mustCatchUp(s, k.self) && !now.Before(end) {
+		if mustCatchUp(t, id, k.self) && !now.Before(end) {
 			return true
 		}
 	}
@@ -94,7 +95,7 @@ func AwaitedPartition(t *partition.Table, self partition.BrokerID) (partition.ID
 			continue
 		}
 		for _, b := range s.Replicas {
-			if mustCatchUp(s, b) && canJoinISR(t, b) {
+			if mustCatchUp(t, id, b) && canJoinISR(t, b) {
 				missing--
 			}
 		}
@@ -113,15 +114,25 @@ func IsInitialCopy(s *partition.State, b partition.BrokerID) bool {
 
 // outOfISR reports whether the broker has a replica that the partition's fault tolerance counts on,
 // and that is not in sync. An initial copy is not such a replica, because the reassignment keeps
-// all the original ones until the copy is complete.
-func outOfISR(s *partition.State, b partition.BrokerID) bool {
-	return slices.Contains(s.Replicas, b) && !slices.Contains(s.ISR, b) && !IsInitialCopy(s, b)
+// all the original ones until the copy is complete. The offsets topic is an exception: the controller
+// creates it with too few replicas while brokers are down, and adds the others by a reassignment.
+func outOfISR(t *partition.Table, id partition.ID, b partition.BrokerID) bool {
+	s, ok := t.Partition(id)
+	if !ok || !slices.Contains(s.Replicas, b) || slices.Contains(s.ISR, b) {
+		return false
+	}
+	if !IsInitialCopy(s, b) {
+		return true
+	}
+	topic, _ := t.TopicByID(id.Topic)
+	return topic.Config.Name == topics.Offsets && len(s.ISR) < len(s.Target)
 }
 
 // mustCatchUp is like outOfISR, but excludes a partition without a leader. No replica can catch up
 // with it, and stopping another broker does not make it less available.
-func mustCatchUp(s *partition.State, b partition.BrokerID) bool {
-	return s.Leader != partition.NoBroker && outOfISR(s, b)
+func mustCatchUp(t *partition.Table, id partition.ID, b partition.BrokerID) bool {
+	s, ok := t.Partition(id)
+	return ok && s.Leader != partition.NoBroker && outOfISR(t, id, b)
 }
 
 // canJoinISR reports whether the controller would admit the broker to an ISR.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -106,5 +107,29 @@ func TestAwaitedPartitionOnlyIfWaitingPreservesMinISR(t *testing.T) {
 	} {
 		_, got := AwaitedPartition(newTable(t, tt.state, tt.minISR, tt.third), 1)
 		require.Equal(t, tt.want, got, tt.name)
+	}
+}
+
+func TestInitialCopyOfOffsetsCountsWhileReplicasAreMissing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		state  state
+		counts bool
+	}{
+		"second replica": {state{Replicas: ids{1, 3}, Origin: ids{1}, Target: ids{1, 3}, ISR: ids{1}, Leader: 1}, true},
+		"third replica":  {adding3, true},
+		"replacement":    {state{Replicas: ids{1, 3, 2}, Origin: ids{1, 2}, Target: ids{1, 3}, ISR: ids{1}, Leader: 1}, true},
+		"move":           {state{Replicas: ids{1, 3, 2}, Origin: ids{1, 2}, Target: ids{1, 3}, ISR: ids{1, 2}, Leader: 1}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := partition.TopicConfig{Name: topics.Offsets, MinISR: len(tt.state.ISR)}
+			table, err := partition.Restore(partition.Image{
+				Brokers: []partition.Broker{{ID: 1}, {ID: 2}, {ID: 3}},
+				Topics:  []partition.Topic{{ID: partition.UUID{1}, Config: cfg, Partitions: []*state{&tt.state}}},
+			})
+			require.NoError(t, err)
+			require.Equal(t, tt.counts, len(NewTracker(3).Check(start, table)) > 0)
+			_, awaited := AwaitedPartition(table, 1)
+			require.Equal(t, tt.counts, awaited)
+		})
 	}
 }
