@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -69,4 +70,15 @@ func (s *snapshot) describeBrokenLinks(links connectivity.Graph, set partitionSe
 	}
 	text := strings.Join(clauses, ", and ")
 	return strings.ToUpper(text[:1]) + text[1:] + "."
+}
+
+// isolatedLeaderRemedy returns the further sentences of a remedy for unreachable leaders that are alone in
+// an ISR, or "". The controller leaves that decision to an operator, because such a leader may hold hours of
+// records that it has acknowledged alone.
+func isolatedLeaderRemedy(leaders map[samsa.BrokerID]bool) string {
+	if len(leaders) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" If you cannot fix the links, stop %s, so that another replica takes over. "+
+		"That loses the records that only the leader has acknowledged, with AcksLeader.", nameBrokers(slices.Sorted(maps.Keys(leaders))))
 }

@@ -53,6 +53,7 @@ func (set *partitionSet) add(tp samsa.TopicPartition, p *Partition, missing []sa
 func (s *snapshot) evaluatePartitions() {
 	var corrupt, offline, belowMinISR, cutOff, underReplicated partitionSet
 	links := s.linkGraph()
+	isolatedLeaders := make(map[samsa.BrokerID]bool)
 	var single []samsa.TopicPartition
 	for i := range s.Topics {
 		t := &s.Topics[i]
@@ -66,6 +67,9 @@ func (s *snapshot) evaluatePartitions() {
 				offline.add(tp, p, missing)
 			case countFunc(p.ISR, s.isLive) < p.MinISR:
 				belowMinISR.add(tp, p, missing)
+				if len(p.ISR) == 1 && s.isCutOff(links, p) {
+					isolatedLeaders[p.Leader] = true
+				}
 			case s.isCutOff(links, p):
 				cutOff.add(tp, p, missing)
 			case len(missing) > 0:
@@ -79,7 +83,8 @@ func (s *snapshot) evaluatePartitions() {
 	s.addPartitions(Offline, corrupt, "No leader, because every replica is corrupt,", s.repairRemedy())
 	s.addPartitions(Offline, offline, "No leader, so no reads or writes,", s.catchUpRemedy(offline)+
 		" If the complete replicas are lost for good, `samsa partition elect-unclean TOPIC/N` elects an incomplete one, which loses records.")
-	s.addPartitions(BelowMinISR, belowMinISR, "Writes fail, because fewer than MinISR replicas are in sync,", s.rejoinRemedy(links, belowMinISR))
+	s.addPartitions(BelowMinISR, belowMinISR, "Writes fail, because fewer than MinISR replicas are in sync,",
+		s.rejoinRemedy(links, belowMinISR)+isolatedLeaderRemedy(isolatedLeaders))
 	s.addPartitions(LeaderCutOff, cutOff, "Writes cannot commit, because too few replicas can fetch from the leader,",
 		s.describeBrokenLinks(links, cutOff)+" "+linkRemedy)
 	s.addPartitions(UnderReplicated, underReplicated, "A replica is not in sync", s.rejoinRemedy(links, underReplicated))

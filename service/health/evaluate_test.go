@@ -116,6 +116,16 @@ func TestEvaluateCluster(t *testing.T) {
 			want: []Kind{LeaderCutOff}, unhealthy: true, disks: 1, mention: "Brokers 2,3 cannot fetch from broker 1.", reason: "orders/0 cannot commit",
 		},
 		{
+			name: "unreachable leader is alone in the ISR", size: 3,
+			change: func(s *snapshot) {
+				s.orders().ISR = ids{1}
+				s.broker(2).Status.Unreachable = ids{1}
+				s.broker(2).Status.Stalled = ids{1}
+				s.broker(3).Status.Unreachable = ids{1}
+			},
+			want: []Kind{BelowMinISR}, unhealthy: true, mention: "If you cannot fix the links, stop broker 1, so that another replica takes over.",
+		},
+		{
 			name: "only the probes of the leader fail", size: 3, brokers: 1, disks: 2,
 			change: func(s *snapshot) {
 				s.broker(2).Status.Unreachable = ids{1}
