@@ -33,13 +33,22 @@ func (r *registerBrokerHandler) respondOrPlanRecords(p *metadataPlan) any {
 	case known && !old.Fenced && old.Directory != b.Directory:
 		return r.errorResponse(partition.DuplicateBroker)
 	}
+	suspect := r.possiblyIncompletePartitions(p, old)
+	if old.Directory == b.Directory && p.mustLeaveISRFirst(b.ID, suspect) {
+		if !old.Fenced {
+			p.beginOutage(old)
+			p.setBrokerStatus(old, brokerStatus{fenced: true, stopping: old.Stopping})
+		}
+		return nil
+	}
 	b.Epoch, b.Fenced, b.Stopping, b.Full = 0, true, false, false
 	if old.Directory == b.Directory {
 		p.beginOutage(old)
 	}
-	suspect := r.possiblyIncompletePartitions(p, old)
 	p.addRecord(partition.RegisterBroker{Broker: b, Suspect: suspect}, 64+len(b.Addr)+len(b.Rack)+partitionIDSize*len(suspect))
 	p.changedBrokers[b.ID] = brokerStatus{fenced: true}
+	p.controller.failures.recordFailure(b.ID)
+	p.controller.failures.restarted[b.ID] = true
 	for _, id := range suspect {
 		p.changedPartitions[id] = nil
 		if s, ok := p.controller.table.Partition(id); ok && s.Leader == b.ID {

@@ -180,18 +180,22 @@ func (k *cluster) startBroker(id partition.BrokerID) {
 	k.restartBroker(RegisterRequest{Broker: testBroker(id, 1000+int(k.metadataOffset))})
 }
 
-// restartBroker sends a registration and then the heartbeat that unfences the broker.
+// restartBroker sends a registration and then the heartbeat that unfences the broker. The other
+// unfenced brokers keep running.
 func (k *cluster) restartBroker(req RegisterRequest) {
-	resp := k.register(req)
-	require.Equal(k.t, RegisterResponse{Epoch: k.brokerEpoch(req.Broker.ID)}, resp)
+	k.register(req)
+	registration := k.lastRequestID
+	k.answerProbes()
+	require.Equal(k.t, RegisterResponse{Epoch: k.brokerEpoch(req.Broker.ID)}, k.replies[registration])
 	alive := k.sendCaughtUpHeartbeat(req.Broker.ID)
 	require.Equal(k.t, HeartbeatResponse{Offset: k.table.Offset()}, alive)
 }
 
-// killBrokers fences brokers as if their processes had died.
+// killBrokers fences brokers as if their processes had died, one after another.
 func (k *cluster) killBrokers(ids ...partition.BrokerID) {
 	for _, id := range ids {
-		k.stepController(LinkBroken{Broker: id, Epoch: k.brokerEpoch(id)})
+		k.fenceOnly(id)
+		k.answerProbes()
 	}
 }
 

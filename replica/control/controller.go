@@ -89,6 +89,7 @@ type Controller struct {
 	uncleanRecoveries map[partition.ID]*uncleanRecovery  // leaderless partitions that are waiting for log ends
 	survivingLeaders  map[partition.BrokerID]bool        // leaders whose outages the next entry ends
 	balancer          leaderBalancer
+	failures          jointFailures
 
 	deletionsToConfirm map[partition.BrokerID]partition.ConfirmDeletions // for the next entry
 
@@ -152,6 +153,7 @@ func (c *Controller) resetTermState() {
 	c.links = make(connectivity.Graph)
 	c.surveyUntil = time.Time{}
 	c.balancer = newLeaderBalancer()
+	c.failures = newJointFailures()
 	c.appliedOffsets = make(map[partition.BrokerID]log.Offset)
 	c.controlledShutdowns = make(map[partition.BrokerID]shutdownProgress)
 	c.supportedMetadataLevels, c.commonMetadataLevel, c.raiseMetadataLevelAt = make(map[partition.BrokerID]supportedMetadataLevel), 1, time.Time{}
@@ -199,6 +201,9 @@ func (c *Controller) Step(now time.Time, in Input) Output {
 	case LogEnds:
 		c.handleLogEnds(in)
 		c.approveLeaderMoves(now, in.LogEndsResponse)
+		if in.Code == partition.OK {
+			c.recordResponse(partition.Member{ID: in.Broker, Epoch: in.Epoch})
+		}
 	case IncomingRequest:
 		c.handleRequest(now, in, &out)
 	}
@@ -324,6 +329,7 @@ func (c *Controller) updateBrokerSession(now time.Time, id partition.BrokerID) {
 	}
 	if _, ok := c.lastHeartbeat[id]; !ok {
 		c.lastHeartbeat[id] = now
+		delete(c.failures.restarted, id)
 	}
 }
 
@@ -343,6 +349,7 @@ func (c *Controller) recordHeartbeat(now time.Time, in *HeartbeatRequest) {
 		c.lastHeartbeat[in.Broker] = now
 		c.appliedOffsets[in.Broker] = in.Applied
 		c.recordSurvivingLeader(in.Broker)
+		c.recordResponse(partition.Member{ID: in.Broker, Epoch: in.Epoch})
 		c.recordLinks(in.Broker, in.Links)
 	}
 }

@@ -27,7 +27,7 @@
 // expects, and the broker epoch of each member that it adds or elects.
 //
 //	C1  A fenced broker is neither a leader nor in an ISR. The controller checks this again
-//	    after each applied entry, until no such broker is left.
+//	    after each applied entry, until no such broker is left. C34 may delay the change.
 //	C2  Only an active member of the ISR is elected. If the ISR is empty, an active member
 //	    of the ELR is elected (see C19). A leader that is still valid stays.
 //	C3  If ISR and ELR are both empty, the controller requests the log ends of all replicas
@@ -125,6 +125,10 @@
 //	    can reach another voter. An absent broker counts towards both, with a backoff.
 //	C33 If a new partition has fewer than MinISR active replicas, the others start in the ELR, so
 //	    that it survives the loss of its first leader.
+//	C34 If a partition has at least twice MinISR replicas, a failed member that may be complete leaves
+//	    the ISR only once a member that stays has responded, or when it can enter the ELR. In a Synced
+//	    topic, the registration of a suspect member waits for that. Brokers that fail together thus
+//	    stay electable, in whichever order they are fenced or register.
 //
 // # Source files
 //
@@ -132,6 +136,7 @@
 //   - Registration of brokers: broker.go
 //   - Returning leadership to the desired leader: balance.go
 //   - Leaders that other brokers cannot reach: connectivity.go
+//   - Brokers that fail together: joint_failure.go
 //   - Elections after the loss of a machine: survivors.go, log_comparison.go
 //   - The goal of a resize: resize.go
 //   - The limit on partitions: limits.go

@@ -38,8 +38,7 @@ func (p *metadataPlan) safestCandidate(id partition.ID, s *partition.State, rec 
 // lastKnownELRHasFlushedCommits reports whether every member of LastKnownELR, except a readmitted one,
 // has flushed all committed records. That ends when rule C20 adds replicas that were out of sync.
 func (c *Controller) lastKnownELRHasFlushedCommits(id partition.ID, s *partition.State) bool {
-	topic, _ := c.table.TopicByID(id.Topic)
-	return topic.Config.Durability == partition.Synced && s.LossyEpoch <= s.Epoch
+	return c.isSynced(id) && s.LossyEpoch <= s.Epoch
 }
 
 // isIntact reports whether the log is undamaged, and reaches an offset that is known to be committed.

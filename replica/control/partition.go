@@ -29,6 +29,9 @@ func (p *metadataPlan) reconcileDirtyPartitions() {
 			continue // it becomes dirty again when the entry is applied or dropped
 		}
 		if s, ok := p.controller.table.Partition(id); ok {
+			if p.delayISRShrink(id, s) {
+				continue // it becomes dirty again when another member responds or is fenced
+			}
 			p.reconcilePartition(id, s)
 			if !p.changesPartition(id) {
 				p.replaceCutOffLeader(id, s)

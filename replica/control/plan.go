@@ -125,10 +125,18 @@ func (p *metadataPlan) addEvent(e Event) {
 
 // changeBroker adds a record that sets the status of b, and an event of the given kind.
 func (p *metadataPlan) changeBroker(b partition.Broker, s brokerStatus, kind EventKind) {
+	p.setBrokerStatus(b, s)
+	p.addEvent(Event{Kind: kind, Broker: b.ID, Epoch: b.Epoch})
+}
+
+// setBrokerStatus is changeBroker without an event.
+func (p *metadataPlan) setBrokerStatus(b partition.Broker, s brokerStatus) {
 	p.addRecord(partition.ChangeBroker{ID: b.ID, Epoch: b.Epoch, Fenced: s.fenced, Stopping: s.stopping, Full: s.diskFull}, 16)
 	p.changedBrokers[b.ID] = s
 	p.controller.markPartitionsDirty(p.controller.table.PartitionsOf(b.ID)...)
-	p.addEvent(Event{Kind: kind, Broker: b.ID, Epoch: b.Epoch})
+	if s.fenced {
+		p.controller.failures.recordFailure(b.ID)
+	}
 }
 
 // changePartition adds a record that moves a partition to its next state. added lists the brokers
