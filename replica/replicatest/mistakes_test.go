@@ -156,12 +156,12 @@ var injectedBugs = []overlay.Bug{
 	{Name: "old copies stay", Seed: 1491, Edits: overlay.Replace("replica/discard.go",
 		"return a.Registered && since < a.State.LossyEpoch && !a.InISROrELR(self)", "return false")},
 	// A failed member stays electable although the others have responded, and may commit without it.
-	{Name: "failed member stays electable", Seed: 1, Edits: overlay.Replace("replica/control/partition.go",
+	{Name: "failed member stays electable", Seed: 15, Edits: overlay.Replace("replica/control/partition.go",
 		"	p.changePartition(id, next, added)\n	return true\n",
 		"	if p.hasDisjointMinISRs(id, s) && len(next.ISR) >= p.minISR(id) {\n"+
 			"		next.ELR = filterBrokers(s.ISR, func(b partition.BrokerID) bool { return p.mayReturnComplete(id, b) && !slices.Contains(next.ISR, b) })\n	}\n@")},
 	// A registration that has waited for its broker to leave the ISR keeps the suspect replicas in the ELR.
-	{Name: "waiting clears suspicion", Seed: 1, Edits: overlay.Replace("replica/control/broker.go",
+	{Name: "waiting clears suspicion", Seed: 16, Edits: overlay.Replace("replica/control/broker.go",
 		"!ok || !slices.Contains(s.ISR, old.ID) && !slices.Contains(s.ELR, old.ID) {",
 		"!ok || !slices.Contains(s.ISR, old.ID) && (!slices.Contains(s.ELR, old.ID) || p.hasDisjointMinISRs(id, s) && p.controller.isSynced(id)) {")},
 	// The controller elects from the ELR without comparing log ends.
