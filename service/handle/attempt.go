@@ -138,6 +138,9 @@ func (w *workers) resultWithoutHandler(s *partitionState, it *window.Item) (res 
 	if interruptOf(it).isRaised() {
 		return resultNotStarted, true
 	}
+	if res, ok := w.deadLetters.resolveIntent(s, it); ok {
+		return res, true
+	}
 	if w.requeuer.needsForwardingToOtherMember(s, it) {
 		return w.requeuer.forwardDeadLetter(s, it), true
 	}
@@ -255,6 +258,9 @@ func (w *workers) applyResult(s *partitionState, it *window.Item, res attemptRes
 	switch {
 	case !res.failed:
 		s.window.Handled(now, it)
+		if intent := s.window.LetterIntent(it); intent != nil {
+			go w.deadLetters.retractAfterSuccess(s, it.Record, *intent)
+		}
 		if !res.forwardedToOtherMember && !res.skipped {
 			w.recordSuccess(it, now)
 			w.streaks.recordSuccess(it.Route)
@@ -272,7 +278,8 @@ func (w *workers) applyResult(s *partitionState, it *window.Item, res attemptRes
 		s.window.Postponed(now, it, 0)
 	case res.letter != nil:
 		s.failures.deadLetterWrites[it] = writeFailures + 1
-		s.window.Postponed(now, it, defaultBackoff(writeFailures-deadLetterWritesBeforeBackoff+2))
+		backoff := defaultBackoff(writeFailures - deadLetterWritesBeforeBackoff + 2)
+		s.window.Postponed(now, it, max(backoff, res.retryDelay))
 	case res.postponed:
 		s.window.Postponed(now, it, res.retryDelay)
 	default:

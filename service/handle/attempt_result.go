@@ -59,6 +59,9 @@ func resultOf(err error) attemptResult {
 // resolveFailure completes the result of a failed attempt: it writes a dead letter, or determines the
 // delay of the retry. The caller must not hold the monitor.
 func (w *workers) resolveFailure(s *partitionState, it *window.Item, res attemptResult) attemptResult {
+	if res.letterWritten { // by an earlier attempt
+		return res
+	}
 	w.mu.Lock()
 	canceled := s.isGone() || s.ctx.Err() != nil || interruptOf(it).isRaised()
 	exhausted := s.window.AttemptsExhausted(it)
@@ -72,7 +75,11 @@ func (w *workers) resolveFailure(s *partitionState, it *window.Item, res attempt
 	case res.postponed:
 	case permanent, exhausted && !res.sharedWithBatch:
 		res.letter = newLetter(it, res)
-		res.letterWritten = w.deadLetters.write(s.ctx, res.letter, res.state) == nil
+		err := w.deadLetters.write(s, it, res.letter, res.state)
+		res.letterWritten = err == nil
+		if errors.Is(err, samsa.ErrOutcomeUnknown) {
+			res.retryDelay = deadLetterWriteTimeout // the dead letter may still arrive
+		}
 		return res
 	case exhausted:
 		res.postponed = true

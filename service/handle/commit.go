@@ -24,6 +24,9 @@ var errWaitLogBehind = errors.New("the wait topic has not acknowledged its write
 // baseCommitTimeout is the initial timeout of a commit, which doubles after a failure.
 const baseCommitTimeout = 10 * time.Second
 
+// commitRetryDelay is the time between the attempts of awaitCommit.
+const commitRetryDelay = 20 * time.Millisecond
+
 // A committer sends the ordinary commits, those outside transactions, that the partitions' commitGates
 // allow. Its methods acquire commitLock and then the monitor, unless they say that the caller holds them.
 type committer struct {
@@ -78,7 +81,11 @@ type pendingCommit struct {
 // none are given. It leaves those with uncommitted output to the outputCommitter. It reads the
 // positions only after acquiring commitLock, so an older position never overwrites a newer one.
 func (c *committer) commitPositions(ctx context.Context, states ...*partitionState) error {
-	c.lock()
+	select {
+	case c.commitLock <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	defer c.unlock()
 	pending, omitted := c.pendingCommits(states)
 	if len(pending) == 0 {
@@ -101,6 +108,21 @@ func (c *committer) commitPositions(ctx context.Context, states ...*partitionSta
 		c.timeout = min(2*c.timeout, c.cfg.Consumer.RebalanceTimeout)
 	}
 	return errors.Join(err, omitted)
+}
+
+// awaitCommit reports whether the present position of a partition, or a later one, has been committed.
+func (c *committer) awaitCommit(ctx context.Context, s *partitionState) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	version := s.window.Version()
+	decided := func() bool { return s.commits.hasCommitted(version) || s.isGone() || ctx.Err() != nil }
+	for !decided() {
+		c.mu.Unlock()
+		_ = c.commitPositions(ctx, s) // it is repeated, or a transaction commits the position
+		c.mu.Lock()
+		c.mu.await(commitRetryDelay, decided)
+	}
+	return s.commits.hasCommitted(version)
 }
 
 // commitTakeover records in a commit that partitions have a new owner, and then lets their handlers

@@ -50,7 +50,7 @@ func (c *jobController) execute(ctx context.Context, req control.Message) (outco
 		var err error
 		switch outcome = c.apply(s, req, search); outcome {
 		case control.InTime, control.Started:
-			if !c.awaitCommit(ctx, s) {
+			if !c.committer.awaitCommit(ctx, s) {
 				return control.Unknown
 			}
 			return outcome
@@ -133,19 +133,4 @@ func (c *jobController) search(ctx context.Context, s *partitionState, offset sa
 		return nil, nil
 	}
 	return search, log.search(ctx, search, from)
-}
-
-// awaitCommit reports whether the present position of a partition, or a later one, has been committed.
-func (c *jobController) awaitCommit(ctx context.Context, s *partitionState) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	version := s.window.Version()
-	decided := func() bool { return s.commits.hasCommitted(version) || s.isGone() || ctx.Err() != nil }
-	for !decided() {
-		c.mu.Unlock()
-		_ = c.committer.commitPositions(ctx, s) // it is repeated, or a transaction commits the position
-		c.mu.Lock()
-		c.mu.await(controlRetryDelay, decided)
-	}
-	return s.commits.hasCommitted(version)
 }

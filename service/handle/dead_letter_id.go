@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"hash/fnv"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -39,6 +40,7 @@ type deadLetterIDIndex struct {
 	router   *cluster.Router
 	topic    string
 	capacity func() int
+	end      atomic.Int64 // see topicEnd
 
 	lock                chan struct{}     // capacity 1; guards the fields below
 	fingerprintByIDHash map[uint64]uint64 // maps the hash of an ID to the fingerprint of its record
@@ -96,6 +98,9 @@ func (x *deadLetterIDIndex) reserveUniqueID(ctx context.Context, l *Letter) erro
 	}
 }
 
+// topicEnd returns the end of the topic as of the latest reserveUniqueID, or -1 if that could not read it.
+func (x *deadLetterIDIndex) topicEnd() samsa.Offset { return samsa.Offset(x.end.Load()) }
+
 func isUnreadable(err error) bool {
 	return errors.Is(err, samsa.ErrDenied) || errors.Is(err, samsa.ErrCorrupt)
 }
@@ -108,8 +113,12 @@ func (x *deadLetterIDIndex) refresh(ctx context.Context, plain, variant *Letter)
 	}
 	info, continues, err := x.tail.Resume(ctx)
 	if err != nil {
+		if isUnreadable(err) {
+			x.end.Store(-1)
+		}
 		return false, err
 	}
+	x.end.Store(int64(info.HighWatermark))
 	if !continues && x.hasScanned { // otherwise the reserved IDs must stay
 		x.discard()
 	}

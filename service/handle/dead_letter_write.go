@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 // deadLetterWriteTimeout limits the write of a dead letter. Afterwards its record stays unfinished.
@@ -18,14 +19,16 @@ const deadLetterWriteTimeout = 10 * time.Second
 // must not hold the monitor.
 type deadLetterWriter struct {
 	*member
-	producer *samsa.Producer
-	ids      *deadLetterIDIndex
+	mu        *monitor
+	committer *committer // commits the intents; see dead_letter_intent.go
+	producer  *samsa.Producer
+	ids       *deadLetterIDIndex
 }
 
 // write gives l a unique ID, appends it to the dead-letter topic and logs the outcome. If call is not
 // nil, the append is left to its transaction.
-func (w *deadLetterWriter) write(handlerCtx context.Context, l *Letter, call *stateCall) error {
-	ctx, cancel := context.WithTimeout(handlerCtx, deadLetterWriteTimeout)
+func (w *deadLetterWriter) write(s *partitionState, it *window.Item, l *Letter, call *stateCall) error {
+	ctx, cancel := context.WithTimeout(s.ctx, deadLetterWriteTimeout)
 	defer cancel()
 	topic := topics.DeadLetterTopic(w.cfg.Group)
 	err := w.ids.reserveUniqueID(ctx, l)
@@ -37,7 +40,7 @@ func (w *deadLetterWriter) write(handlerCtx context.Context, l *Letter, call *st
 	if err == nil && call != nil {
 		err = call.addDeadLetter(topic, l)
 	} else if err == nil {
-		err = w.appendTo(handlerCtx, topic, l)
+		err = w.appendWithIntent(s, it, topic, l)
 	}
 	attrs := []any{
 		"group", w.cfg.Group, "topic", l.Record.Topic, "partition", l.Record.Partition, "offset", l.Record.Offset,
@@ -53,7 +56,7 @@ func (w *deadLetterWriter) write(handlerCtx context.Context, l *Letter, call *st
 			w.deadLetterDenial.Store(new(fmt.Errorf("records wait to become dead letters: %w", err)))
 			w.tickers.diagnosticsChanged()
 		}
-		w.cfg.Logger.Log(handlerCtx, level, "dead letter not written; its record stays open", append(attrs, "refusal", err)...)
+		w.cfg.Logger.Log(s.ctx, level, "dead letter not written; its record stays open", append(attrs, "refusal", err)...)
 		return err
 	}
 	w.deadLetterDenial.Store(nil)
@@ -63,12 +66,16 @@ func (w *deadLetterWriter) write(handlerCtx context.Context, l *Letter, call *st
 
 // retract deletes a dead letter that write has stored.
 func (w *deadLetterWriter) retract(ctx context.Context, l *Letter) {
-	ctx, cancel := context.WithTimeout(ctx, deadLetterWriteTimeout)
-	defer cancel()
-	if err := writeTombstones(ctx, w.client, w.producer, w.cfg.Group, []Letter{*l}); err != nil {
+	if err := w.delete(ctx, l); err != nil {
 		w.cfg.Logger.Warn("dead letter of a canceled job not deleted", "group", w.cfg.Group, "id", l.ID(), "error", err,
 			"remedy", "cancel the job again, or drop its dead letter")
 	}
+}
+
+func (w *deadLetterWriter) delete(ctx context.Context, l *Letter) error {
+	ctx, cancel := context.WithTimeout(ctx, deadLetterWriteTimeout)
+	defer cancel()
+	return writeTombstones(ctx, w.client, w.producer, w.cfg.Group, []Letter{*l})
 }
 
 // appendTo appends a dead letter to the group's dead-letter topic or to a requeue topic.

@@ -23,6 +23,8 @@
 //
 //   - Every record is handled successfully at least once or becomes a dead letter. If the dead
 //     letter cannot be written, the record is retried.
+//   - A record that has become a dead letter is not handled again, even after a crash, until it is sent
+//     back or the group's offsets are reset. The exception is a dead-letter topic that cannot be read.
 //   - Records with the same key are handled one at a time, in partition order: the next one starts
 //     only when the previous one is no longer open. Records without a key are not ordered. A
 //     requeued dead letter runs between two records of its key, or beside them if another member has
@@ -103,6 +105,11 @@
 // and [Drop] deletes them. A requeued dead letter waits indefinitely for a member that has its
 // topic in Config.Topics.
 //
+// A member notes each dead letter in the group's commit before it writes it. After a crash, or a write
+// without a response, the partition's owner searches for it, and waits up to 10 s for it to arrive. If the
+// topic cannot be read by then, it logs a warning and handles the record again. After a success, it
+// deletes the dead letter once the topic is available, unless it has stopped by then.
+//
 // After a record has exhausted its attempts, later records with its key get one attempt each until
 // one of them succeeds. This rule does not apply while all other records of the partition are
 // failing too, or while 150 of them are waiting.
@@ -146,6 +153,7 @@ package handle
 //   - The parts, and the locks that they take: runner.go
 //   - When a partition may start records and commit: lifecycle.go, commit_gate.go
 //   - Committing the output of Send: outbox.go, outbox_commit.go
+//   - One outcome for each record: dead_letter_intent.go
 //   - State per key: state_layout.go, outbox_state.go
 //   - Records that wait for a retry: wait_log_open.go, wait_log_standby.go, window/store.go, and package service/internal/backlog
 //   - Waiting instead of becoming a dead letter: hold.go, type_fingerprint.go

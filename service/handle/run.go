@@ -57,8 +57,8 @@ type handlers struct {
 //     it, a record whose dead letter does not fit stays open.
 //   - OpDelete, or finished requeued records stay in their topic, and are handled again if the group is
 //     deleted.
-//   - OpRead on "<group>.dead", or IDs have a [Letter.Variant], and the first record to fail may get
-//     two dead letters.
+//   - OpRead on "<group>.dead", or IDs have a [Letter.Variant], the first record to fail may get
+//     two dead letters, and after a crash, a record that has one may be handled again.
 //   - OpRead and OpWrite on "<group>.control-<hash>", or the requests of package service/jobs time out.
 //     A member that may not even read that topic's settings ignores a pause.
 //
@@ -132,7 +132,10 @@ func prepareGroup(ctx context.Context, r *renamer) error {
 	if err := r.pause.ensureSources(ctx); err != nil {
 		return err
 	}
-	if err := createDeadLetterTopics(ctx, r.Client, r.Group, r.Topics...); err != nil {
+	if err := claimUnlessOffline(ctx, r.Client, topics.DeadLetterTopic(r.Group), r.Topics...); err != nil {
+		return err
+	}
+	if err := claimTopic(ctx, r.Client, topics.RequeueTopic(r.Group), r.Topics...); err != nil {
 		return err
 	}
 	disableRetentionOrWarn(ctx, r.Client, r.cfg, topics.RequeueTopic(r.Group))

@@ -52,14 +52,17 @@ func newRunner(m *member, res resources) *runner {
 	share := newMemoryShare(&activeRuns)
 
 	backoff := &backoffPolicy{member: m}
-	deadLetters := &deadLetterWriter{member: m, producer: res.deadLetterProducer, ids: newDeadLetterIDIndex(m.client, m.cfg.Group, share)}
-	requeuer := &requeuer{member: m, deadLetters: deadLetters, subscribed: res.requeueTopics, checkedAt: make(map[string]time.Time)}
 	memory := &memoryBudget{partitions: partitions, share: share}
 	dispatcher := newDispatcher(m, mu, partitions, memory, res.handlers.batch != nil)
 	committer := &committer{
 		member: m, mu: mu, partitions: partitions, dispatcher: dispatcher,
 		commitLock: make(chan struct{}, 1), timeout: baseCommitTimeout,
 	}
+	deadLetters := &deadLetterWriter{
+		member: m, mu: mu, committer: committer,
+		producer: res.deadLetterProducer, ids: newDeadLetterIDIndex(m.client, m.cfg.Group, share),
+	}
+	requeuer := &requeuer{member: m, deadLetters: deadLetters, subscribed: res.requeueTopics, checkedAt: make(map[string]time.Time)}
 	jobBudget := newJobBudget()
 	standby := newWaitLogStandby(m, mu, partitions, share, jobBudget)
 	opener := &waitLogOpener{

@@ -4,16 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
 )
 
 const (
 	maxBatchBytes = 64 << 20 // the highest MaxBatchBytes that a broker accepts
 	maxNameBytes  = 249
+
+	offlineCheckInterval = 3 * time.Second
 )
+
+var errTopicOffline = errors.New("the topic is offline")
 
 // checkTopicName returns an error if name+suffix is not a valid topic name.
 func checkTopicName(what, name, suffix string) error {
@@ -64,6 +72,29 @@ func claimTopic(ctx context.Context, client *samsa.Client, name string, sources 
 		return fmt.Errorf("handle: group %q needs topic %q: %w", group, name, err)
 	}
 	return nil
+}
+
+// claimUnlessOffline is claimTopic for a dead-letter topic, but does not wait for the leader of an
+// existing one. Handlers need that only for the records that fail.
+func claimUnlessOffline(ctx context.Context, client *samsa.Client, name string, sources ...string) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	router := unexported.Router(client)
+	go func() {
+		for ctx.Err() == nil {
+			sleep.For(ctx, offlineCheckInterval)
+			t, _ := router.View.Topic(name)
+			offline := slices.ContainsFunc(t.Partitions, func(st *partition.State) bool { return st.Leader == partition.NoBroker })
+			if offline && t.Config.Compact && router.RestoreMark(t.ID) == "" {
+				cancel(errTopicOffline)
+			}
+		}
+	}()
+	err := claimTopic(ctx, client, name, sources...)
+	if errors.Is(context.Cause(ctx), errTopicOffline) {
+		return nil
+	}
+	return err
 }
 
 // disableRetention removes the retention limits from a requeue topic that an operator or an earlier

@@ -246,6 +246,9 @@ func (w *waitLogOpener) openWaitLog(s *partitionState, log *waitLog, c window.Co
 		Checkpoint: c.Checkpoint, TopicID: o.topicID, SourceStart: info.Start, Unfinished: c.Unfinished,
 	}, w.jobBudget)
 	w.mu.Unlock()
+	for _, intent := range c.LetterIntents() {
+		backlog.WatchSource(o.replay, intent.Offset)
+	}
 	malformed, err := log.replayMirror(s.wait.ctx, followed, o.replay, o.checkpoint.Replayed)
 	if err != nil {
 		return nil, err

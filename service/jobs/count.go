@@ -17,6 +17,7 @@ func Count(ctx context.Context, client *samsa.Client, group string) (n Counts, e
 	if err != nil {
 		return n, wrapError(group, err)
 	}
+	g.tolerate(g.resolveIntents(ctx))
 	for _, s := range g.sources {
 		g.tolerate(g.countSource(ctx, s, &n))
 	}

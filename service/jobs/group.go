@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -54,6 +55,7 @@ type source struct {
 
 	running map[samsa.Offset]diagnostics.Attempt
 	errors  map[samsa.Offset]string
+	dead    map[samsa.Offset]deadletter.Intent // see resolveIntents
 }
 
 func describe(ctx context.Context, client *samsa.Client, name string) (*groupView, error) {
@@ -117,6 +119,7 @@ func (g *groupView) addSource(id partition.ID, pos samsa.Position, owner string)
 		TopicPartition: samsa.TopicPartition{Topic: name, Partition: id.Partition}, topicID: id.Topic, owner: owner,
 		isRequeue: group.IsRequeueTopic(g.name, name), hasWaitLog: int(id.Partition) < len(wait.Partitions), commit: window.ParseCommit(pos),
 		running: make(map[samsa.Offset]diagnostics.Attempt), errors: make(map[samsa.Offset]string),
+		dead: make(map[samsa.Offset]deadletter.Intent),
 	}
 	if c := s.commit.Checkpoint; c != nil && c.Log != backlog.Fingerprint(wait.ID) {
 		if s.commit = s.commit.WithoutWaitLog(); c.Waiting+c.Scheduled > 0 {
@@ -241,6 +244,9 @@ type openJob struct {
 // openJobs returns the jobs outside the wait log by offset, and the offset up to which the commit goes.
 func (s *source) openJobs() (open []openJob, unread samsa.Offset) {
 	unread = s.commit.VisitOpen(func(offset samsa.Offset, stored backlog.State) {
+		if s.isDead(offset) {
+			return
+		}
 		state := Waiting
 		if attempt, ok := s.running[offset]; ok && attempt.Failed >= stored.Attempts { // or else the commit is newer
 			state = Running
@@ -261,13 +267,22 @@ func (s *source) openJobs() (open []openJob, unread samsa.Offset) {
 func (s *source) storedCounts() Counts {
 	c := s.commit.Checkpoint
 	n := Counts{Retrying: c.Retrying, Waiting: c.Waiting - c.Retrying, Scheduled: c.Scheduled}
-	for offset, attempt := range s.running {
+	uncount := func(offset samsa.Offset, retried bool) bool {
 		counted := &n.Waiting
-		if attempt.Retried {
+		if retried {
 			counted = &n.Retrying
 		}
-		if attempt.Stored && !s.commit.Unfinished(offset) && *counted > 0 {
-			*counted--
+		if s.commit.Unfinished(offset) || *counted == 0 {
+			return false
+		}
+		*counted--
+		return true
+	}
+	for offset, intent := range s.dead {
+		uncount(offset, intent.Retried)
+	}
+	for offset, attempt := range s.running {
+		if attempt.Stored && uncount(offset, attempt.Retried) {
 			n.Running++
 		}
 	}

@@ -47,6 +47,9 @@ func List(ctx context.Context, client *samsa.Client, group string, q Query) (Pag
 
 // listSources selects from the jobs that belong to the owners of partitions.
 func (g *groupView) listSources(ctx context.Context, sel *selection) {
+	if sel.State != Running { // an attempt includes the write of its dead letter
+		g.tolerate(g.resolveIntents(ctx))
+	}
 	for _, s := range g.sources {
 		if sel.Topic == "" || sel.Topic == s.Topic || s.isRequeue {
 			g.tolerate(g.listOpen(ctx, s, sel))

@@ -102,7 +102,7 @@ func (g *groupView) scanWaitLog(ctx context.Context, s *source, stored func(_ St
 		case err != nil: // handlers ignore foreign records too
 		case e.Kind == backlog.Updated:
 			updated(&e)
-		case e.Kind == backlog.Stored:
+		case e.Kind == backlog.Stored && !s.isDead(e.Source):
 			if phase := survey.Classify(&e, g.now.UnixMilli()); phase != backlog.NoJob {
 				stored(s.unlessRunning(stateOfPhase[phase], &e), &e, rec.Key, rec.Value)
 			}

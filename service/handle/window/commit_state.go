@@ -26,13 +26,15 @@ const (
 // The encoding is commitMetadataPrefix followed by a base64 sequence of uvarints: nextOffset minus
 // the committed offset, committedAt in Unix milliseconds, uncleanTakeovers, and then one or three
 // numbers for each unfinished record (see [unfinishedRecord]). A checkpoint follows as line breaks; see
-// [appendAsLineBreaks]. So do the waitStarts, if there are any, between the prefix and the base64 text.
+// [appendAsLineBreaks]. So do the waitStarts and letterIntents, if there are any, between the prefix
+// and the base64 text.
 type commitState struct {
 	nextOffset        samsa.Offset       // lower offsets have been read, and are finished unless in unfinishedRecords
 	committedAt       time.Time          // time of the commit
 	uncleanTakeovers  int                // the partition's owners since its last clean handover or progress
 	unfinishedRecords []unfinishedRecord // sorted by offset
 	waitStarts        waitStarts
+	letterIntents     letterIntents
 
 	checkpoint *backlog.Checkpoint // nil if the owner had no wait log
 	omitsJobs  bool                // unfinishedRecords lacks the ordered jobs, because they are too many
@@ -97,7 +99,7 @@ func (s commitState) encode(from samsa.Offset) string {
 	if s.omitsJobs {
 		text = []byte(jobsOmittedPrefix)
 	}
-	text = appendAsLineBreaks(text, s.waitStarts.encode())
+	text = appendAsLineBreaks(text, s.encodeLeadingFields())
 	text = base64.RawStdEncoding.AppendEncode(text, b)
 	if s.checkpoint != nil {
 		text = appendAsLineBreaks(text, s.checkpoint.Encode())
@@ -110,6 +112,13 @@ func (s commitState) encode(from samsa.Offset) string {
 	}
 	s.waitStarts = waitStarts{} // the next owner then lets the records wait longer
 	return s.encode(from)
+}
+
+func (s commitState) encodeLeadingFields() []byte {
+	if len(s.letterIntents) == 0 {
+		return s.waitStarts.encode()
+	}
+	return s.letterIntents.appendTo(s.waitStarts.encodeAllFields(), s.nextOffset)
 }
 
 func (s commitState) needsNoMetadata() bool {
@@ -174,14 +183,15 @@ func decodeCommitState(metadata string, from samsa.Offset) (s commitState, ok bo
 	if s.checkpoint = backlog.ParseCheckpoint(checkpoint); !ok && (!s.omitsJobs || s.checkpoint == nil) {
 		return commitState{}, false
 	}
-	text, starts := cutLeadingLineBreaks(text)
-	s.waitStarts = parseWaitStarts(starts)
+	text, fields := cutLeadingLineBreaks(text)
+	s.waitStarts = parseWaitStarts(fields)
 	b, err := base64.RawStdEncoding.DecodeString(text)
 	if err != nil {
 		return commitState{}, false
 	}
 	r := uvarintReader{buf: b}
 	s.nextOffset = from + samsa.Offset(r.read(math.MaxInt64-uint64(from)))
+	s.letterIntents = parseLetterIntents(fields, s.nextOffset)
 	s.committedAt = time.UnixMilli(int64(r.read(math.MaxInt64)))
 	s.uncleanTakeovers = int(r.read(math.MaxInt32))
 	prev := from

@@ -24,6 +24,8 @@
 //     succeeded in the meantime, in the route that failed.
 //   - The commit metadata also says since when records have been waiting for an outage or a deploy to
 //     end, so that the limit of such a wait holds across owners.
+//   - It also lists the unfinished records that may already have a dead letter, so that the next owner
+//     can check that before it attempts them.
 //
 // The package does no I/O and does not read the clock; the caller supplies all times.
 package window

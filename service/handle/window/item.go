@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/service/internal/backlog"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
@@ -48,6 +49,8 @@ type Item struct {
 	finished     bool // also while a canceled record is still running
 	storing      bool // a write with a copy of the record is in progress
 	evicted      bool
+
+	letterIntent *deadletter.Intent // a copy for the running attempt, or nil
 
 	attemptEndedWithoutCrash bool // an attempt under this owner ended without a crash
 }

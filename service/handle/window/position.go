@@ -15,8 +15,10 @@ import (
 func (w *Window) Position(now time.Time) samsa.Position {
 	w.followClock(now)
 	w.expireMismatchStart(now)
+	w.updateLetterIntents()
 	s := commitState{
 		nextOffset: max(w.nextOffset, w.previousOwnerEndOffset), committedAt: now, waitStarts: w.waitStarts,
+		letterIntents:     w.letterIntents,
 		unfinishedRecords: make([]unfinishedRecord, 0, len(w.unfinishedItems)+len(w.inheritedRecords)),
 	}
 	for _, it := range w.unfinishedItems {

@@ -124,6 +124,7 @@ func (s commitState) translated(inCopy func(samsa.Offset) samsa.Offset) commitSt
 		}
 	}
 	s.nextOffset, s.unfinishedRecords = inCopy(s.nextOffset), copied
+	s.letterIntents = nil // the IDs and offsets of dead letters differ in the copy
 	return s
 }
 

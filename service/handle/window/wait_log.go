@@ -48,7 +48,7 @@ func ParseCommit(pos samsa.Position) Commit {
 func (c Commit) WithoutWaitLog() Commit {
 	s, ok := decodeCommitState(c.Metadata, c.Offset)
 	if !ok || s.omitsJobs {
-		s = commitState{nextOffset: c.Offset}
+		s = commitState{nextOffset: c.Offset, letterIntents: s.letterIntents}
 	}
 	return Commit{c.Position, nil, s}
 }
@@ -60,6 +60,7 @@ func (c Commit) ForAnotherGroup() (pos samsa.Position, ok bool) {
 	}
 	s := c.state
 	s.checkpoint, s.omitsJobs = nil, false
+	s.letterIntents = nil // the other group has its own dead letters
 	pos = samsa.Position{TopicPartition: c.TopicPartition, Offset: s.firstUnfinishedOffset(), Epoch: -1}
 	pos.Metadata, ok = s.encodeShortened(pos.Offset)
 	return pos, ok
@@ -77,7 +78,7 @@ func (c Commit) Unfinished(offset samsa.Offset) bool { return c.state.isUnfinish
 // RewoundTo returns a position that has the partition read again from an offset, and keeps the jobs
 // and unfinished records below it.
 func (w *Window) RewoundTo(offset samsa.Offset) samsa.Position {
-	s := commitState{nextOffset: offset, committedAt: w.now}
+	s := commitState{nextOffset: offset, committedAt: w.now, letterIntents: w.letterIntents.before(offset)}
 	for _, it := range w.unfinishedItems {
 		if it.isOnlyInMemory() && it.offset < offset {
 			s.unfinishedRecords = append(s.unfinishedRecords, unfinishedRecord{it.offset, it.failedAttempts, it.nextAttemptAt})

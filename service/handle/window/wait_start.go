@@ -39,11 +39,17 @@ func (s *waitStarts) encode() []byte {
 	if s.isZero() {
 		return nil
 	}
+	b := s.encodeAllFields()
+	if len(s.routes) == 0 {
+		return b[:len(b)-1]
+	}
+	return b
+}
+
+// encodeAllFields is like encode, but lets further fields follow.
+func (s *waitStarts) encodeAllFields() []byte {
 	b := binary.AppendUvarint(nil, uint64(s.outage))
 	b = binary.AppendUvarint(b, uint64(s.mismatch))
-	if len(s.routes) == 0 {
-		return b
-	}
 	latest := s.routes[max(len(s.routes)-maxStoredRoutes, 0):]
 	b = binary.AppendUvarint(b, uint64(len(latest)))
 	for _, o := range latest {
@@ -54,8 +60,9 @@ func (s *waitStarts) encode() []byte {
 }
 
 // parseWaitStarts ignores further fields.
-func parseWaitStarts(data []byte) (s waitStarts) {
-	r := uvarintReader{buf: data}
+func parseWaitStarts(data []byte) waitStarts { return readWaitStarts(&uvarintReader{buf: data}) }
+
+func readWaitStarts(r *uvarintReader) (s waitStarts) {
 	s.outage = int64(r.read(math.MaxInt64))
 	s.mismatch = int64(r.read(math.MaxInt64))
 	for range r.read(maxStoredRoutes) {

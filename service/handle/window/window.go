@@ -40,6 +40,7 @@ type Window struct {
 	waitLog          waitLogState
 	outage           outageThrottle
 	waitStarts       waitStarts
+	letterIntents    letterIntents
 	lastMismatchAt   time.Time // zero if waitStarts.mismatch is inherited
 	inheritsMismatch bool
 }
@@ -54,6 +55,7 @@ func New(committed samsa.Position, attempts int) *Window {
 		w.previousOwnerEndOffset, w.inheritedRecords, w.inheritedAt = s.nextOffset, s.unfinishedRecords, s.committedAt.UnixMilli()
 	}
 	w.waitStarts, w.inheritsMismatch = s.waitStarts, s.waitStarts.mismatch != 0
+	w.letterIntents = s.letterIntents
 	w.poisonDetector = poisonRecordDetector{uncleanTakeovers: s.uncleanTakeovers + 1, startOffset: committed.Offset, crashSuspectEndOffset: w.previousOwnerEndOffset + Limit}
 	return w
 }
@@ -182,6 +184,7 @@ func (w *Window) Start(now time.Time) *Item {
 	w.runningAttempts++
 	it.Attempt, it.Alone, it.nextAttemptAt, it.running = attempt, alone, time.Time{}, true
 	it.startedAt = now.UnixMilli()
+	it.letterIntent = w.letterIntents.find(it.offset)
 	if !it.loaded && it.isFirstAttempt() {
 		w.runningFirstAttempts++
 	}

@@ -27,6 +27,7 @@ type Index struct {
 	due      jobList // the scheduled jobs that have been taken from schedule
 	queues   keyQueues
 	schedule schedule
+	watched  watchedJobs
 
 	// The first job of each queue is in one of these, unless the caller has yet to call Wake for its
 	// key. So are the jobs without a key. A job that is no longer first is skipped when its turn comes.
@@ -82,6 +83,9 @@ func (x *Index) listOf(j *Job) *jobList {
 func (x *Index) register(j *Job) {
 	l := x.listOf(j)
 	l.jobs = append(l.jobs, j)
+	if w := x.watched[j.At]; w != nil {
+		w.job = j
+	}
 	x.jobs++
 	x.countRetrying(j, 1)
 	x.budget.jobs++
@@ -117,6 +121,7 @@ func (x *Index) Finish(entries []samsa.Record, j *Job, id ID, succeeded bool) []
 	}
 	SetShortage(x, j, NoShortage)
 	j.flags |= finished
+	delete(x.watched, j.At)
 	x.countRetrying(j, -1)
 	x.budget.jobs--
 	if x.jobs--; x.jobs == 0 { // a map does not shrink

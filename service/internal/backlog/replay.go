@@ -65,6 +65,9 @@ type Replay struct {
 
 	unindexed map[samsa.Offset]State // of the jobs beyond horizon; nil in a scan
 	expedited []scheduledJob         // those of them that the second pass has recovered
+
+	watchedSources []samsa.Offset
+	watched        watchedJobs
 }
 
 // maxRescued bounds the result of [Replay.Rescued].
@@ -91,7 +94,7 @@ func NewReplay(now int64, t Takeover, budget *Budget) *Replay {
 func newReplay(limit int, now int64, verdict func(samsa.Offset, *Payload) verdict) *Replay {
 	return &Replay{
 		verdict: verdict, now: now, limit: max(limit, 2), horizon: never,
-		rescued: make(map[samsa.Offset]samsa.Offset), states: make(map[samsa.Offset]State),
+		rescued: make(map[samsa.Offset]samsa.Offset), states: make(map[samsa.Offset]State), watched: make(watchedJobs),
 	}
 }
 
@@ -123,6 +126,7 @@ func (r *Replay) ApplyTimed(at samsa.Offset, writtenAt int64, key, value []byte,
 		delete(r.states, target)
 		delete(r.unindexed, target)
 		delete(r.rescued, target)
+		delete(r.watched, target)
 	case value != nil:
 		fields := reader{buf: value}
 		r.setState(target, r.plausibleState(fields.state(), writtenAt))
@@ -135,6 +139,9 @@ func (r *Replay) addPayload(at samsa.Offset, p *Payload, key Key) {
 	v := r.verdict(at, p)
 	if v == rescue && len(r.rescued) < maxRescued {
 		r.rescued[at] = p.Source
+	}
+	if v == keep || v == rescue {
+		r.watchIfWanted(at, p)
 	}
 	switch order := (dueOrder{p.Due, at}); {
 	case v == ignore:
@@ -226,7 +233,7 @@ type Policy struct {
 func (r *Replay) Index(c Checkpoint, p Policy, budget *Budget) *Index {
 	x := &Index{
 		checkpoint: c, budget: budget, maxAttempts: p.MaxAttempts, end: c.Replayed, ration: newLastAttemptRation(p.LastBackoff, r.now, c.RationFullAt*1000),
-		queues: make(keyQueues), now: r.now,
+		queues: make(keyQueues), now: r.now, watched: r.watched,
 	}
 	ordered := r.ordered.compact()
 	slices.SortStableFunc(ordered, func(a, b *Job) int { return cmp.Compare(a.Source, b.Source) })

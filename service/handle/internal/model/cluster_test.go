@@ -51,14 +51,16 @@ var errLost = errors.New("connection lost")
 
 // A cluster has brokers with the topics "in" and "out", and the members of the group "g".
 type cluster struct {
-	t          *testing.T
-	network    *transport.Network
-	machines   []*machine
-	broker     *samsa.Broker // of the first machine
-	restarts   atomic.Int32
-	denyOutput atomic.Bool
-	members    []*member
-	background sync.WaitGroup
+	t            *testing.T
+	network      *transport.Network
+	machines     []*machine
+	broker       *samsa.Broker // of the first machine
+	restarts     atomic.Int32
+	denyOutput   atomic.Bool
+	denyLetters  atomic.Bool // reading the dead letters is denied
+	searchFailed atomic.Bool // a member has handled a record although it may have had a dead letter
+	members      []*member
+	background   sync.WaitGroup
 }
 
 func withCluster(t *testing.T, partitions int, test func(*cluster)) {
@@ -102,6 +104,9 @@ func (c *cluster) open(m *machine) {
 		ID: m.ID, Addr: m.Addr, Transport: c.network, FS: m.disk, HeartbeatInterval: time.Minute, SessionTimeout: time.Hour,
 		Authorize: func(r samsa.Request) error {
 			if r.Operation == samsa.OpWrite && r.Topic == "out" && c.denyOutput.Load() {
+				return errors.New("not now")
+			}
+			if r.Operation == samsa.OpRead && r.Topic == "g.dead" && c.denyLetters.Load() {
 				return errors.New("not now")
 			}
 			return nil
@@ -169,7 +174,11 @@ type member struct {
 // start starts a member. intercept may be nil.
 func (c *cluster) start(intercept interceptor, run func(context.Context, *samsa.Client, handle.Config) error) *member {
 	m := &member{cluster: c, done: make(chan struct{})}
-	client, err := samsa.Dial(c.t.Context(), samsa.DialConfig{Transport: m, Addrs: []string{c.machines[0].Addr}})
+	var addrs []string
+	for _, machine := range c.machines {
+		addrs = append(addrs, machine.Addr)
+	}
+	client, err := samsa.Dial(c.t.Context(), samsa.DialConfig{Transport: m, Addrs: addrs})
 	require.NoError(c.t, err)
 	m.setInterceptor(intercept)
 	var ctx context.Context
@@ -179,7 +188,7 @@ func (c *cluster) start(intercept interceptor, run func(context.Context, *samsa.
 		Backoff:  func(int) time.Duration { return 300 * time.Millisecond },
 		Consumer: samsa.ConsumerConfig{SessionTimeout: sessionTimeout},
 	}
-	cfg.Logger = slog.New(slog.NewTextHandler(memberLog{c.t}, nil)).With("member", len(c.members))
+	cfg.Logger = slog.New(slog.NewTextHandler(memberLog{c}, nil)).With("member", len(c.members))
 	c.members = append(c.members, m)
 	c.background.Go(func() {
 		defer close(m.done)
@@ -193,11 +202,14 @@ func (c *cluster) start(intercept interceptor, run func(context.Context, *samsa.
 }
 
 // A memberLog fails the test on an illegal transition, from which the member would recover unnoticed.
-type memberLog struct{ t *testing.T }
+type memberLog struct{ *cluster }
 
 func (l memberLog) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("invalid partition state")) {
 		l.t.Errorf("violates lifecycle: %s", line)
+	}
+	if bytes.Contains(line, []byte("dead letters not readable")) {
+		l.searchFailed.Store(true)
 	}
 	if testing.Verbose() {
 		return l.t.Output().Write(line)

@@ -6,6 +6,7 @@
 //
 //	once     each record that has output has that of exactly one handler call
 //	failed   no output of a failed call is visible
+//	outcome  no record has both output and a dead letter, and each rejected one has either
 //	torn     the output of a call is visible completely or not at all
 //	order    the output for a key has the order of its records, except for scheduled ones
 //	exact    with state, each record changes its key's value once, and its output agrees with that value

@@ -37,6 +37,8 @@ type input struct {
 	waitUntil time.Time // earlier attempts return Later
 	scheduled bool
 	dead      bool // every attempt returns Permanent
+	rejected  bool // the first attempt returns Permanent, unless there is state
+	attempted bool
 }
 
 // A call is one call of a handler. Its number is in each record of its output.
@@ -98,6 +100,8 @@ func (m *model) addInputs() {
 			in.scheduled, rec.Headers = true, []samsa.Header{samsa.NotBefore(time.Now().Add(m.upTo(20 * time.Second)))}
 		case n < 29:
 			in.dead = true
+		case n < 37 && !m.hasState:
+			in.rejected = true
 		}
 		m.inputs, recs = append(m.inputs, in), append(recs, rec)
 	}
@@ -114,11 +118,12 @@ func (m *model) handle(ctx context.Context, recs []samsa.Record) handle.Results 
 	for i, rec := range recs {
 		n, _ := strconv.Atoi(string(rec.Value))
 		in := m.inputs[n]
+		m.inputs[n].attempted = true
 		for part := range in.outputs {
 			output = append(output, samsa.Record{Topic: "out", Key: in.key, Value: fmt.Appendf(nil, "%d %d %d", id, n, part)})
 		}
 		switch {
-		case in.dead:
+		case in.dead, in.rejected && !in.attempted:
 			results[i] = handle.Permanent(errLost)
 		case time.Now().Before(in.failUntil):
 			results[i] = errLost
@@ -267,6 +272,7 @@ func (m *model) awaitEnd() bool {
 
 func (m *model) check() {
 	output := m.output()
+	letters := m.letterValues()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	byCall, byInput, last := make(map[int]int), make(map[int]int), make(map[string][2]int)
@@ -285,6 +291,10 @@ func (m *model) check() {
 		}
 	}
 	for n, in := range m.inputs {
+		if in.rejected && slices.Contains(letters, strconv.Itoa(n)) {
+			m.require(byInput[n] == 0 || m.searchFailed.Load(), "outcome", "record %d has output and a dead letter", n)
+			continue
+		}
 		m.require(in.dead || byInput[n] == in.outputs, "once", "record %d has %d outputs instead of %d", n, byInput[n], in.outputs)
 	}
 	for id, visible := range byCall {
