@@ -222,7 +222,7 @@ const keepAssignedEpochs = NoEpoch
 // mayCache, to the tail cache. Unless epoch is keepAssignedEpochs, data is a single batch to which
 // first and epoch are assigned.
 func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch, mayCache bool) error {
-	buffered, err := l.prepareWriteBuffer(len(data))
+	buffered, err := l.prepareWriteBuffer(data)
 	if err != nil {
 		return err
 	}

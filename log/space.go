@@ -20,9 +20,10 @@ import (
 // every append while space is short. If the FS is not a [Roomer], logs write until the disk is
 // full.
 type Space struct {
-	fsys                Roomer          // nil if the FS cannot report its free space
-	lender              lender          // nil if the FS is none
-	pledger             journal.Pledger // nil if the FS is none
+	fsys                Roomer            // nil if the FS cannot report its free space
+	lender              lender            // nil if the FS is none
+	pledger             journal.Pledger   // nil if the FS is none
+	suspender           journal.Suspender // nil if the FS is none
 	dir                 string
 	reserveBytes        int64
 	bytesUntilNextCheck atomic.Int64 // bytes that may be appended before the next query
@@ -54,6 +55,7 @@ func NewSpace(fsys FS, dir string, reserve int64) *Space {
 	s.fsys, _ = fsys.(Roomer)
 	s.lender, _ = fsys.(lender)
 	s.pledger, _ = fsys.(journal.Pledger)
+	s.suspender, _ = fsys.(journal.Suspender)
 	return s
 }
 
@@ -88,7 +90,15 @@ func (s *Space) accountWithoutQuery(n int) bool {
 
 // allowsBuffering reports whether logs may write late. That needs a reserve, and enough free space that
 // the reserve is unlikely to be used.
-func (s *Space) allowsBuffering() bool { return s != nil && s.pledger != nil && s.plentiful.Load() }
+func (s *Space) allowsBuffering() bool {
+	if s == nil || s.pledger == nil || !s.plentiful.Load() {
+		return false
+	}
+	return s.suspender == nil || !s.suspender.SuspendsBuffering()
+}
+
+// queryDue reports whether the next append will query the file system.
+func (s *Space) queryDue() bool { return s != nil && s.bytesUntilNextCheck.Load() <= 0 }
 
 // writePledged calls write for buffered bytes with a pledge of n bytes. If the disk is full, it repeats
 // the call with that space, and with up to the given share of the reserve.

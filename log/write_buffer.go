@@ -135,18 +135,26 @@ func (l *Log) releaseWriteBuffer() {
 	b.segment = nil
 }
 
-// prepareWriteBuffer precedes an append of n bytes. It either claims the buffer and returns true, or
+// prepareWriteBuffer precedes an append of batches. It either claims the buffer and returns true, or
 // leaves it empty, so that the bytes may go to the file.
-func (l *Log) prepareWriteBuffer(n int) (claimed bool, err error) {
+func (l *Log) prepareWriteBuffer(batches []byte) (claimed bool, err error) {
 	if l.journal == nil {
 		return false, nil
 	}
+	n := len(batches)
 	if n <= l.journal.reservedBytes || l.claimWriteBuffer(n) {
 		l.journal.reservedBytes = 0
 		return true, nil
 	}
 	if err := l.drainWriteBuffer(lateWriteShare); err != nil {
 		return false, err
+	}
+	// If a late write has just found the disk full, the append must not take the space that the
+	// reserve releases for the buffers of other logs.
+	if l.cfg.Space.queryDue() {
+		if err := l.accountForAppend(batches); err != nil {
+			return false, err
+		}
 	}
 	return l.claimWriteBuffer(n), nil
 }
@@ -256,8 +264,9 @@ func (m *journalMember) WriteBuffer() error {
 func (m *journalMember) Buffering() bool {
 	l := m.log
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.state.writeBuffer.enabled && l.cfg.Space.allowsBuffering()
+	enabled := l.state.writeBuffer.enabled
+	l.mu.Unlock()
+	return enabled && l.cfg.Space.allowsBuffering()
 }
 
 // ReserveAppend implements [journal.BufferingLog].

@@ -61,6 +61,8 @@
 //	release := cluster.Disk(leader).Hold(logtest.Sync|logtest.SyncDir, "")
 //	defer release() // syncs hang until release is called
 //
+// A limit or a fault applies from the next send on.
+//
 // # Waiting
 //
 // Tests do not need to sleep. [Cluster.Leader], [Cluster.WaitISR], [Cluster.WaitAssigned] and

@@ -21,6 +21,12 @@ type Pledger interface {
 	Redeem(err error, n int64, share float64, write func() error) error
 }
 
+// A Suspender is a [Pledger] that can stop logs from buffering, even within the space that it has pledged.
+type Suspender interface {
+	// SuspendsBuffering reports whether appends must go to their segments at once. It does no I/O.
+	SuspendsBuffering() bool
+}
+
 // BufferingLog is the part of a [RoundLog] that keeps its newest batches in memory instead of writing its segment.
 type BufferingLog interface {
 	// WriteBuffer writes the buffered batches to the segment. After a transient error it keeps them, and

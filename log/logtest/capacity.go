@@ -89,6 +89,13 @@ func (d *Disk) usedBytes() int64 {
 // freeBytes returns the unused capacity. d.mu must be held.
 func (d *Disk) freeBytes() int64 { return max(d.capacity.limitBytes-d.usedBytes(), 0) }
 
+// nearlyFullBytes is twice the size of all write buffers of a broker, so that with this much free
+// space, everything that it buffers fits.
+const nearlyFullBytes = 16 << 20
+
+// nearlyFull reports whether the disk is close to its limit. d.mu must be held.
+func (d *Disk) nearlyFull() bool { return d.capacity.hasLimit && d.freeBytes() < nearlyFullBytes }
+
 func noSpaceError(op, name string) error {
 	return &fs.PathError{Op: op, Path: name, Err: syscall.ENOSPC}
 }

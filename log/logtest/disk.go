@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -19,7 +20,11 @@ import (
 // A Disk outlives the brokers that use it. [Disk.Fail], [Disk.Crash] and [Disk.PowerFail] simulate
 // the death of the process that uses the disk: calls on the files that it has open fail from then
 // on, and its locks are released.
+//
+// A broker writes the segments of busy partitions up to a second late. It stops doing so while a
+// fault is active or the disk is close to its limit, so that both apply to the next send.
 type Disk struct {
+	*brokerHook
 	underlying log.FS
 
 	mu                 sync.Mutex // guards the fields below; held during calls to underlying, but not while a call waits
@@ -39,10 +44,14 @@ type Disk struct {
 	capacity       diskCapacity
 }
 
+// brokerHook gives the embedded hook an unexported name.
+type brokerHook = testhook.Disk
+
 // NewDisk returns a Disk that stores its files on underlying.
 func NewDisk(underlying log.FS) *Disk {
 	d := &Disk{underlying: underlying, dirs: map[string]*dirState{}, unsyncedDirs: map[string]bool{}, openFiles: map[*diskFile]bool{}}
 	d.faultEnded.L = &d.mu
+	d.brokerHook = testhook.NewDisk(d.faulty)
 	return d
 }
 
@@ -120,7 +129,7 @@ func (d *Disk) open(op Op, name string) (log.File, error) {
 		n = &inode{path: path, name: path}
 		dir.recordChange(dirChange{addedName: base, inode: n})
 	}
-	h := &diskFile{disk: d, inode: n, underlying: f, processIncarnation: d.processIncarnation}
+	h := &diskFile{brokerHook: d.brokerHook, disk: d, inode: n, underlying: f, processIncarnation: d.processIncarnation}
 	d.openFiles[h] = true
 	return h, nil
 }

@@ -195,6 +195,13 @@ func (d *Disk) Before(f func(op Op, name string)) {
 	d.beforeCallHook = f
 }
 
+// faulty reports whether a fault is active, or the disk is down or nearly full.
+func (d *Disk) faulty() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.faults) > 0 || d.unavailableErr != nil || d.nearlyFull()
+}
+
 // A faultEffect describes how the active faults affect one call.
 type faultEffect struct {
 	err           error        // error to return

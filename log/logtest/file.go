@@ -4,6 +4,8 @@ import "github.com/samsalog/samsa/log"
 
 // A diskFile is an open file of a Disk. It is usable only until the process that opened it dies.
 type diskFile struct {
+	*brokerHook // for a broker whose FS wraps the Disk
+
 	disk               *Disk
 	inode              *inode
 	underlying         log.File

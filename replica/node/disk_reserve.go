@@ -43,6 +43,9 @@ func manageDiskSpace(cfg *Config, unwrapped log.FS) {
 		capacity, _ := r.Capacity(cfg.Dir)
 		reserve.Sparse = capacity == math.MaxInt64
 	}
+	if watch, ok := cfg.FS.(*latencyTrackingFS); ok {
+		reserve.Suspend = watch.suspendsBuffering
+	}
 	cfg.FS = reserve
 }
 

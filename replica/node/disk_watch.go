@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/partition"
@@ -20,7 +21,8 @@ import (
 type latencyTrackingFS struct {
 	log.FS
 	*diskCalls
-	guard directoryGuard
+	guard    directoryGuard
+	testDisk atomic.Pointer[testhook.Disk] // nil unless FS is or wraps a logtest.Disk
 }
 
 var (
@@ -31,7 +33,14 @@ var (
 
 func newLatencyTrackingFS(fsys log.FS, sessionTimeout time.Duration) *latencyTrackingFS {
 	calls := newDiskCalls(max(sessionTimeout/6, time.Millisecond))
-	return &latencyTrackingFS{FS: fsys, diskCalls: calls, guard: directoryGuard{calls: calls}}
+	w := &latencyTrackingFS{FS: fsys, diskCalls: calls, guard: directoryGuard{calls: calls}}
+	w.testDisk.Store(testhook.DiskOf(fsys))
+	return w
+}
+
+// suspendsBuffering reports whether a test has put a limit or a fault on the disk.
+func (w *latencyTrackingFS) suspendsBuffering() bool {
+	return testhook.SuspendsBuffering(w.testDisk.Load())
 }
 
 // Create, Rename, Remove, MkdirAll and SyncDir implement [log.FS].
@@ -93,6 +102,9 @@ func (w *latencyTrackingFS) Open(name string) (log.File, error) {
 func (w *latencyTrackingFS) wrapFile(f log.File, err error) (log.File, error) {
 	if err != nil {
 		return nil, err
+	}
+	if disk := testhook.DiskOf(f); disk != nil {
+		w.testDisk.Store(disk)
 	}
 	return &latencyTrackingFile{f, w}, nil
 }

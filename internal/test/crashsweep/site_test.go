@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/transport"
@@ -69,6 +70,7 @@ func address(id samsa.BrokerID) string { return fmt.Sprint("broker-", id) }
 func (s *site) installDisk(id samsa.BrokerID, contents log.FS) {
 	s.disks[id] = logtest.NewDisk(contents)
 	s.disks[id].Delay(syncDuration)
+	testhook.KeepBuffering(s.disks[id])
 }
 
 // installStoredDirectory gives broker 1 a directory that an earlier release has written.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/service/health"
@@ -40,6 +41,7 @@ func newHost(t *testing.T) *host {
 	disk := logtest.NewDisk(log.NewMemFS())
 	disk.Limit(diskBytes)
 	disk.LimitNames(true)
+	testhook.KeepBuffering(disk)
 	return &host{
 		t: t, cfg: samsa.Config{FS: disk, Dir: "data"}, disk: disk,
 		takeSpace: func() { disk.Limit(disk.Used()) }, freeSpace: func() { disk.Limit(diskBytes) },

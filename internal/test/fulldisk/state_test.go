@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
@@ -54,6 +55,7 @@ type stateHost struct {
 // newStateHost returns a host whose handlers have run once, and are not registered any more.
 func newStateHost(t *testing.T, diskLimit int64) *stateHost {
 	h := &stateHost{T: t, disk: logtest.NewDisk(log.NewMemFS()), diskLimit: diskLimit}
+	testhook.KeepBuffering(h.disk)
 	h.start(func(context.Context, inquiry, *balance) error { return nil })
 	t.Cleanup(func() { h.stop() })
 	require.NoError(t, inquiries.Send(t.Context(), h.app, inquiry{account(0)}))

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
@@ -31,6 +32,7 @@ const (
 type host struct {
 	t        *testing.T
 	disk     *logtest.Disk
+	cfg      samsa.Config
 	broker   *samsa.Broker
 	client   *samsa.Client
 	producer *samsa.Producer
@@ -49,31 +51,49 @@ type position struct {
 	offset    samsa.Offset
 }
 
-// withBusyHost calls test with a broker whose partitions have been busy for a while, and have just been
-// written to their segments.
+// withBusyHost calls test with a busy broker that learns of a fault only when a call fails, as on a real disk.
 func withBusyHost(t *testing.T, cfg samsa.TopicConfig, test func(*testing.T, *host)) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &host{t: t, disk: logtest.NewDisk(log.NewMemFS()), acked: make(map[position]string)}
-		h.disk.Limit(diskBytes)
-		h.open()
-		cfg.Name = topic
-		cfg.Partitions = partitions
-		require.NoError(t, h.client.CreateTopic(t.Context(), cfg))
-		for range 2 {
-			h.sendWaves(8, 100)
-			time.Sleep(1200 * time.Millisecond)
-		}
-		h.segmentWrites.Store(0)
-		h.journalSyncs.Store(0)
+		h := newHost(t)
+		testhook.KeepBuffering(h.disk)
+		h.openBusy(cfg)
 		test(t, h)
 	})
+}
+
+// newHost returns a host whose broker is not open yet.
+func newHost(t *testing.T) *host {
+	disk := logtest.NewDisk(log.NewMemFS())
+	disk.Limit(diskBytes)
+	return &host{t: t, disk: disk, cfg: samsa.Config{FS: disk, Dir: "data"}, acked: make(map[position]string)}
+}
+
+// openBusy opens a broker whose partitions have been busy for a while, and have just been written to
+// their segments.
+func (h *host) openBusy(cfg samsa.TopicConfig) {
+	h.t.Helper()
+	h.open()
+	h.createBusyTopic(cfg)
+}
+
+func (h *host) createBusyTopic(cfg samsa.TopicConfig) {
+	h.t.Helper()
+	cfg.Name = topic
+	cfg.Partitions = partitions
+	require.NoError(h.t, h.client.CreateTopic(h.t.Context(), cfg))
+	for range 2 {
+		h.sendWaves(8, 100)
+		time.Sleep(1200 * time.Millisecond)
+	}
+	h.segmentWrites.Store(0)
+	h.journalSyncs.Store(0)
 }
 
 func (h *host) open() {
 	h.t.Helper()
 	h.disk.Delay(fsync)
 	h.disk.Before(h.observe)
-	broker, err := samsa.Open(h.t.Context(), samsa.Config{FS: h.disk, Dir: "data"})
+	broker, err := samsa.Open(h.t.Context(), h.cfg)
 	require.NoError(h.t, err)
 	h.t.Cleanup(func() { _ = broker.Close() })
 	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)

@@ -76,6 +76,14 @@ func TestReplicatedTopicLosesNothingWhenAllBrokersAreKilled(t *testing.T) {
 	})
 }
 
+// The tests below depend on this, because they must let late writes fail.
+func TestBusyHostKeepsBufferingDespiteFault(t *testing.T) {
+	withBusyHost(t, samsa.TopicConfig{}, func(_ *testing.T, h *host) {
+		defer h.disk.Hold(logtest.Write, segments)()
+		h.requireBuffering()
+	})
+}
+
 // sendUntilRefused sends until a partition reports a full disk.
 func (h *host) sendUntilRefused() {
 	h.t.Helper()

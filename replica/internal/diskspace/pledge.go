@@ -10,7 +10,10 @@ import (
 // be able to take them later, even if another program fills the disk meanwhile. So the reserve has an
 // additional part for write buffers, and no other write can borrow the bytes that it has pledged to them.
 
-var _ journal.Pledger = (*Reserve)(nil)
+var (
+	_ journal.Pledger   = (*Reserve)(nil)
+	_ journal.Suspender = (*Reserve)(nil)
+)
 
 // SetBufferSpace sets how many bytes may be pledged, and grows the file for them. If that fails, the
 // previous amount stays. [Reserve.Resize] syncs the file, and shrinks it after a reduction.
@@ -48,6 +51,9 @@ func (r *Reserve) Unpledge(n int64) { r.pledged.Add(-n) }
 func (r *Reserve) Redeem(err error, n int64, share float64, write func() error) error {
 	return r.lend(err, n, func() int64 { return r.surplus(share) + n }, write)
 }
+
+// SuspendsBuffering implements [journal.Suspender].
+func (r *Reserve) SuspendsBuffering() bool { return r.Suspend != nil && r.Suspend() }
 
 // Room implements [vfs.SpaceReporter]. Pledged bytes count as used.
 func (r *Reserve) Room(dir string) (int64, error) {

@@ -37,6 +37,9 @@ type Reserve struct {
 	// Sparse lets the file grow by holes. It is for a fake disk, where they count as used but cost
 	// neither time nor memory. Set it before the first call.
 	Sparse bool
+	// Suspend, unless it is nil, reports whether logs must not buffer. It is for a fake disk whose
+	// faults must apply to the next append. Set it before the first call.
+	Suspend func() bool
 
 	dir    string
 	onDraw func()
