@@ -222,6 +222,7 @@ const keepAssignedEpochs = NoEpoch
 // mayCache, to the tail cache. Unless epoch is keepAssignedEpochs, data is a single batch to which
 // first and epoch are assigned.
 func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch, mayCache bool) error {
+	l.fileLimitFS.markRecentlyUsed() // a buffered append needs the file soon
 	buffered, err := l.prepareWriteBuffer(data)
 	if err != nil {
 		return err
@@ -252,7 +253,6 @@ func (l *Log) writeBatchesToFile(data []byte, first, end Offset, epoch Epoch, ma
 	if err != nil {
 		return err
 	}
-	l.fileLimitFS.markRecentlyUsed()
 	if file == nil {
 		if file, err = l.reopenActiveSegment(s); err != nil {
 			return err
