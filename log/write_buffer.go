@@ -127,8 +127,10 @@ func (l *Log) releaseWriteBuffer() {
 	if b.data == nil {
 		return
 	}
-	if !l.journal.closedUnsynced { // otherwise the replay needs the space
+	if !l.journal.closedUnsynced {
 		l.cfg.Space.pledger.Unpledge(int64(cap(*b.data)))
+	} else {
+		l.journal.keptPledge = int64(cap(*b.data))
 	}
 	l.cfg.Memory.charge(-cap(*b.data))
 	b.recycleData()

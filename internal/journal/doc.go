@@ -21,6 +21,7 @@
 //
 // The membership is also the evidence that a log depends on the journal. If the journal is missing or
 // cannot supply the log's entries, the log counts as corrupt. Releases without a journal reject it.
+// A log that cannot leave when it is closed, because the disk is full, stays a member until [LogRemoved].
 //
 // The journal's files exist only while it has members. A broker that is idle, writes to one
 // partition or has stopped cleanly has no journal.

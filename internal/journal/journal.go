@@ -50,6 +50,7 @@ type Journal struct {
 	syncs   syncTimer
 
 	openLogs       sync.Map // see MemberOf
+	closedMembers  sync.Map // of func(), by the name of the log's directory; see RemainAfterClose
 	round          round    // owned by RunRounds
 	scheduleWrites func()   // nil unless Buffers.UseScheduler was called
 

@@ -1,6 +1,10 @@
 package journal
 
-import "github.com/samsalog/samsa/log/vfs"
+import (
+	"path/filepath"
+
+	"github.com/samsalog/samsa/log/vfs"
+)
 
 const (
 	// MaxEntrySize is the largest flush that goes through the journal. Above it, writing the data
@@ -107,6 +111,22 @@ func (j *Journal) routeFlush(m *Member, e Entry) (toSegment bool) {
 func (m *Member) Leave() {
 	m.number, m.recentFlushes = 0, 0
 	m.journal.dropMember()
+}
+
+// RemainAfterClose records that the log in dir was closed without leaving, as on a full disk. It keeps
+// the journal in use until [LogRemoved] is called, which calls release.
+func (m *RoundMember) RemainAfterClose(dir string, release func()) {
+	m.journal.closedMembers.Store(filepath.Base(dir), release)
+}
+
+// LogRemoved ends the membership of the closed log in dir, if it still has one. No restart may be able
+// to open that log again.
+func LogRemoved(j *Journal, dir string) {
+	value, _ := j.closedMembers.LoadAndDelete(filepath.Base(dir))
+	if release, ok := value.(func()); ok {
+		release()
+		j.dropMember()
+	}
 }
 
 // Idle reports whether the log has had no use for the journal since the previous call, and so should

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -62,6 +63,7 @@ func (d *Dir) Remove(unwanted []Unwanted) []error {
 			errs[i] = fmt.Errorf("remove the copy in %s: %w", u.Path, err)
 			continue
 		}
+		journal.LogRemoved(d.journal, u.Path)
 		delete(d.partitionsByDirName, filepath.Base(u.Path))
 		delete(d.reservedDirNames, u.ID)
 		d.replicaListDirty = true

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -198,6 +199,7 @@ func (d *Dir) finishDiscard(id partition.ID, path string) error {
 	if err := log.SetAside(d.cfg.FS, path); err != nil {
 		return err
 	}
+	journal.LogRemoved(d.journal, path)
 	if err := removeDamageFile(d.cfg.FS, path); err != nil {
 		return err
 	}
