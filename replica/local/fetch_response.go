@@ -51,6 +51,9 @@ func (c *Replica) HandleFetch(now time.Time, from partition.BrokerID, n replica.
 		s.Answer = replica.NotLeading(c.State.Epoch, *req)
 		return role, nil
 	}
+	// Trim reports a deletion only after it has removed the segments, but View shows it before. A
+	// verdict with the old start would make every fetch until then find an update, and not wait.
+	c.reportPartlyDeletedBatch(now)
 	e, end, known := c.Log.EndOf(req.LastEpoch)
 	v := c.Step(now, replica.Fetched{
 		From: from, BrokerEpoch: n.Broker, Sequence: n.Sequence, Partition: *req,

@@ -120,6 +120,14 @@ func (c *Replica) NotifyRecordsRemoved(below log.Offset) {
 	})
 }
 
+// reportPartlyDeletedBatch notifies the state machine if the first undeleted offset is inside the
+// log's first batch. The owner calls it.
+func (c *Replica) reportPartlyDeletedBatch(now time.Time) {
+	if first := c.Log.FirstUndeletedOffset(); first > c.Log.Start() {
+		c.Step(now, replica.LogTrimmed{Below: first})
+	}
+}
+
 // initialHighWatermark returns the high watermark that a new leader starts with. Only committed
 // records are deleted, so a partly deleted batch is committed, even if a restart has lost that
 // knowledge.
