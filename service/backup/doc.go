@@ -53,4 +53,5 @@ package backup
 //   - Making a point: draft.go
 //   - Loading a point into a cluster: restore_load.go
 //   - Repairing a replica from the archive: repair.go, and package internal/repair
+//   - The Keep of a writer that has none: keep.go
 //   - Wrong clocks: clock.go

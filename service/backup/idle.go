@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/idle"
@@ -56,8 +55,8 @@ func (s *schedule) idleDeadline(background *backgroundUpkeep) (deadline time.Tim
 		deadline = times.Earlier(deadline, warnAt)
 	}
 	// Upkeep has come to rest once the last change has expired, and each slow check has been due.
-	period, keep := archive.Period(s.cfg.Keep), s.cfg.Keep
-	if keep == math.MaxInt64 {
+	period, keep := archive.Period(s.cfg.Keep), background.round.keep
+	if keep == archive.Forever {
 		keep = defaultKeep
 	}
 	if background.round.now.Sub(s.changedAt)-2*period > keep {

@@ -18,7 +18,7 @@ import (
 
 const (
 	defaultInterval  = 10 * time.Second
-	defaultKeep      = 7 * 24 * time.Hour
+	defaultKeep      = archive.DefaultKeep
 	lastPointTimeout = 10 * time.Second
 )
 
@@ -33,7 +33,10 @@ type Config struct {
 	// Keep is how far back a restore can go. The newest complete point is kept however old it is. A record
 	// that the cluster has deleted leaves the archive within about twice this time.
 	//
-	// Zero means 7 days. -1 means forever.
+	// -1 means forever. [Run] stores any Keep but zero in the archive, and [Once] never does.
+	//
+	// Zero means the stored Keep or 7 days, whichever is longer. If none is stored, and the points show that
+	// an earlier writer kept them for longer than about 8 days, the writer prunes nothing, and warns.
 	//
 	// Pruning ignores a jump of the clock for a day, or for Keep if that is shorter. A starting writer
 	// suspects a jump if the archive has had no point for Keep (at least a day, at most a week). A clock
@@ -72,15 +75,17 @@ func openWriter(client *samsa.Client, store Store, cfg Config) (*writer, error) 
 	case cfg.Interval != 0 && cfg.Interval < time.Millisecond:
 		return nil, fmt.Errorf("backup: Config.Interval is %v; it may be 1ms or more", cfg.Interval)
 	case cfg.Keep == -1:
-		cfg.Keep = math.MaxInt64
+		cfg.Keep = archive.Forever
 	case cfg.Keep != 0 && cfg.Keep < time.Second:
 		return nil, fmt.Errorf("backup: Config.Keep is %v; it may be 1s or more, or -1 for ever", cfg.Keep)
 	}
 	if err := validateTopics("backup: Config.Topics", cfg.Topics); err != nil {
 		return nil, err
 	}
+	explicitKeep := cfg.Keep != 0
 	cfg.Interval, cfg.Keep, cfg.Logger = cmp.Or(cfg.Interval, defaultInterval), cmp.Or(cfg.Keep, defaultKeep), cmp.Or(cfg.Logger, r.Logger)
 	w, internals := newWriter(r, store, cfg), unexported.Client(client)
+	w.explicitKeep = explicitKeep
 	w.backups, w.lease = internals.Backups, newLeaseKeeper(internals, store, cfg)
 	if internals.Home.Broker != 0 {
 		w.id = archive.EmbeddedWriter(internals.Home.Incarnation, w.id)
@@ -91,7 +96,7 @@ func openWriter(client *samsa.Client, store Store, cfg Config) (*writer, error) 
 // Once brings an archive up to date, prunes it, and returns its newest point. If nothing has changed, it
 // creates no point, except to date the end of a long pause, after which pruning waits for up to a day.
 // If a partition is unavailable, it stores the rest as a partial point, and fails.
-// Like [Run], it may first have to wait for a writer that has crashed.
+// Like [Run], it may first have to wait for a writer that has crashed. It logs its deletions at level Info.
 //
 // Only a running [Run] defends an archive. Between calls of Once, [Recover] in an empty cluster takes
 // it over.
@@ -109,6 +114,10 @@ func Once(ctx context.Context, client *samsa.Client, store Store, cfg Config) (P
 	u := w.newUpkeep(w.head.header.Time)
 	u.err = u.run(ctx)
 	w.takeFindings(u)
+	if d := u.deleted; d != (deletions{}) {
+		w.cfg.Logger.Info("deleted expired points and data", "archive", store.String(), "keep", formatKeep(u.keep),
+			"points", d.points, "data_bytes", d.dataBytes, "oldest_point", pointOf(u.oldest).String())
+	}
 	completeAt, err := w.update(ctx, math.MaxInt64)
 	if err != nil {
 		return Point{}, wrap("write to", store, err)
@@ -130,10 +139,15 @@ func (w *writer) update(ctx context.Context, rewriteBudget int64) (completeAt ti
 func (w *writer) newUpkeep(since time.Time) *upkeep {
 	now := time.Now()
 	w.clock.check(now, w.wallTime(now), archive.JumpDelay(w.cfg.Keep))
-	return &upkeep{repository: w.repository, router: w.router, keep: w.cfg.Keep, since: since, now: now, clock: w.clock}
+	return &upkeep{
+		repository: w.repository, router: w.router, logger: w.cfg.Logger, writerID: w.id,
+		keep: w.cfg.Keep, explicitKeep: w.explicitKeep, keepChoice: w.keepChoice,
+		since: since, now: now, clock: w.clock,
+	}
 }
 
 func (w *writer) takeFindings(u *upkeep) {
+	w.keepChoice = u.keepChoice
 	if u.err != nil {
 		w.cfg.Logger.Warn("backup not pruned or checked", "archive", w.store.String(), "error", u.err)
 	}

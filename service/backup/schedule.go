@@ -33,6 +33,7 @@ type schedule struct {
 	failedAt     time.Time // when the ongoing failure was last logged
 	reportDenied bool
 	repairs      backgroundRepairs
+	keep         keepPublisher
 
 	brokers   cluster.BackupWatch
 	changedAt time.Time // when the cluster or the store last changed, as far as skipIdleSteps knows
@@ -48,6 +49,9 @@ func (s *schedule) run(ctx, aborted context.Context, background *backgroundUpkee
 	defer cancel()
 	defer context.AfterFunc(aborted, cancel)()
 	err := s.makeLastPoint(ctx)
+	if err == nil {
+		s.keep.publish(ctx, s.writer)
+	}
 	defer context.AfterFunc(background.ctx, cancel)()
 	// A program that never runs for a whole interval must still repair its archive, and erase deleted records.
 	if err == nil && background.await(ctx) {
@@ -129,8 +133,12 @@ func (s *schedule) step(ctx context.Context, background *backgroundUpkeep) error
 	if mayNeedPruning(err) {
 		background.poll()
 	}
-	if err != nil || time.Now().Before(s.standbyUntil) {
+	if err != nil {
 		return err
+	}
+	s.keep.publish(ctx, s.writer)
+	if time.Now().Before(s.standbyUntil) {
+		return nil
 	}
 	background.poll()
 	s.paceUntil = time.Now().Add(s.cfg.Interval / 5)

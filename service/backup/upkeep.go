@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -38,12 +39,27 @@ func (f *findings) forgetHandled(d *draft) {
 // An upkeep is one round of pruning and checking. It shares no state with a writer, so it can run beside one.
 type upkeep struct {
 	repository
-	router     *cluster.Router
-	keep       time.Duration
+	router   *cluster.Router
+	logger   *slog.Logger
+	writerID uint64
+
+	keep         time.Duration
+	explicitKeep bool
+	keepChoice   archive.KeepChoice // the last one that was logged
+
 	since, now time.Time // the time that the round covers; see [archive.Due]
 	clock      clockWatch
 	findings
-	err error // the result of run
+
+	oldest  archive.Header // the point before which the round prunes
+	deleted deletions
+	err     error // the result of run
+}
+
+// deletions counts the objects that a round has deleted.
+type deletions struct {
+	points    int
+	dataBytes int64
 }
 
 // run does all that it can, and returns the first error.
@@ -79,10 +95,14 @@ func (u *upkeep) prune(ctx context.Context, numbers []uint64, newest archive.Hea
 	if err != nil {
 		return err
 	}
+	if err := u.chooseKeep(ctx, fulls); err != nil {
+		return err
+	}
 	oldest, ok := u.oldestKept(fulls)
 	if !ok {
 		return nil
 	}
+	u.oldest = oldest
 	base, err := u.load(ctx, oldest)
 	if err != nil {
 		return err
@@ -92,6 +112,7 @@ func (u *upkeep) prune(ctx context.Context, numbers []uint64, newest archive.Hea
 		if err := u.delete(ctx, archive.PointName(n)); err != nil {
 			return err
 		}
+		u.deleted.points++
 	}
 	// From here on, no restore can begin with a deleted point. One that has adopted such a point shows now.
 	if later, err := u.pointNumbers(ctx, newest.Number); err != nil {
@@ -128,11 +149,12 @@ func (u *upkeep) prune(ctx context.Context, numbers []uint64, newest archive.Hea
 			needed[e.Object] = true
 		}
 	}
-	for id := range sizes {
+	for id, size := range sizes {
 		if id.Point <= oldest.Number && !needed[id] {
 			if err := u.delete(ctx, id.Name()); err != nil {
 				return err
 			}
+			u.deleted.dataBytes += size
 		}
 	}
 	if oldest.Number == numbers[0] {

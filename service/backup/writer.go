@@ -29,6 +29,11 @@ type writer struct {
 	cfg    Config
 	id     uint64
 
+	// Without an explicit Keep, cfg.Keep is the default, and each round of upkeep may choose a longer one.
+	// That changes only which points expire, because all periods and delays reach their limits at the default.
+	explicitKeep bool
+	keepChoice   archive.KeepChoice // that of the last round
+
 	// These are nil for an adoption, which only calls followArchive and append.
 	backups *cluster.Backups
 	lease   *leaseKeeper

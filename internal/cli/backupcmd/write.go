@@ -16,7 +16,7 @@ func (p Program) runCommand() Command {
 	return Command{
 		Name: "run", Summary: "back up continuously, until an interrupt",
 		Details: `An interrupt or SIGTERM makes a last point. Transient errors are logged and retried. Any number of processes may back
-up one cluster to the same archive.`,
+up one cluster to the same archive. -keep is stored in the archive, for later writers that have none.`,
 		Examples: []string{"backups", "backups -interval 1m -keep 30d -topics orders,payments.*"},
 		DefineFlags: func(f cli.Flags) Action {
 			openStore, cluster, cfg := p.defineStoreFlags(f), p.defineClusterFlags(f), defineWriterFlags(f)
@@ -45,7 +45,7 @@ up one cluster to the same archive.`,
 func (p Program) onceCommand() Command {
 	return Command{
 		Name: "once", Summary: "bring the archive up to date, and exit",
-		Details:  `It copies only what the archive lacks, and writes nothing if the archive is up to date.`,
+		Details:  `It copies only what the archive lacks, and deletes the points that have expired. Its -keep applies to this call only.`,
 		Examples: []string{"backups", "backups -dir data"},
 		DefineFlags: func(f cli.Flags) Action {
 			openStore, cluster, cfg := p.defineStoreFlags(f), p.defineClusterOrDirFlags(f), defineWriterFlags(f)
@@ -55,7 +55,11 @@ func (p Program) onceCommand() Command {
 					return err
 				}
 				m := &monitor{con: con}
-				cfg.Logger, cfg.Progress = m.logger(slog.LevelWarn), m.progress
+				level := slog.LevelWarn
+				if con.CanClearScreen { // a person sees the deletions, and a scheduled job stays quiet
+					level = slog.LevelInfo
+				}
+				cfg.Logger, cfg.Progress = m.logger(level), m.progress
 				var point backup.Point
 				err = cluster.withClient(ctx, con, func(client *samsa.Client) error {
 					warnOfUnknownTopics(con, client, cfg)
@@ -97,7 +101,7 @@ func DefineIntervalFlag(f cli.Flags, name string, interval *time.Duration) {
 
 // DefineKeepFlag registers a flag for backup.Config.Keep.
 func DefineKeepFlag(f cli.Flags, name string, keep *time.Duration) {
-	f.Func(name, "`time` for which old points stay in the archive, or forever (default 7d)", func(text string) error {
+	f.Func(name, "`time` for which old points stay in the archive, or forever (default 7d, or the archive's if longer)", func(text string) error {
 		if word := strings.ToLower(strings.TrimSpace(text)); word == "forever" || word == "-1" {
 			*keep = -1
 			return nil

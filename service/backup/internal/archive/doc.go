@@ -8,6 +8,7 @@
 //	points/NUMBER       a point; NUMBER has 20 decimal digits
 //	data/NUMBER-NONCE   record batches, uploaded for the point NUMBER; NONCE has 16 hex digits
 //	leases/NUMBER       a [Lease]
+//	keep/NUMBER-KEEP    a [StoredKeep]; KEEP is in nanoseconds, and has 19 decimal digits
 //	probe/create        shows that the store rejects a second create
 //
 // A data object is a concatenation of extents, and an extent is a concatenation of the log's batches.

@@ -12,6 +12,7 @@ const (
 	PointDir  = "points"
 	DataDir   = "data"
 	LeaseDir  = "leases"
+	KeepDir   = "keep"
 	ProbeName = "probe/create"
 )
 
