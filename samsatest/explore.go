@@ -107,6 +107,8 @@ type Exploration struct {
 
 	// LongOutages adds a kind of Outage beside cron jobs, in which a group misses all slots but the last, for up to an hour.
 	// Otherwise it is late only until the first slot has passed, which may be too short for a claim or a lease to expire.
+	// It is the only Outage for a group whose first record comes at or after the first slot, as from the job itself. If no
+	// further slot follows, that group is late by half of the remaining Advance.
 	// Leave it off if the scenario needs several slots after the group's work.
 	LongOutages bool
 }

@@ -70,6 +70,38 @@ func TestLongOutageBesideCronJobKeepsItsSlots(t *testing.T) {
 	e.Run(t, billingScenario(true))
 }
 
+func TestOnlyLongOutagesDelayTheWorkerOfACronJob(t *testing.T) {
+	for _, long := range []bool{false, true} {
+		var late atomic.Bool
+		e := only(samsatest.Outage)
+		e.LongOutages = long
+		e.Run(t, func(t *testing.T, c *samsatest.Cluster) {
+			var open atomic.Int64
+			claims := service.JSON[time.Time]("claims", nil)
+			c.Deploy(t, func(client *samsa.Client) (samsatest.Service, error) {
+				s, err := openPayments(func(string) {})(client)
+				require.NoError(t, err)
+				app := s.(*service.App)
+				app.Cron("poll", "*/2 * * * *", func(ctx context.Context, _ time.Time) error {
+					open.Add(1)
+					return claims.Send(ctx, app, time.Now())
+				})
+				service.Handle(app, "worker", claims, func(_ context.Context, claimed time.Time) error {
+					open.Add(-1)
+					if time.Since(claimed) > 5*time.Minute {
+						late.Store(true)
+					}
+					return nil
+				})
+				return app, nil
+			})
+			c.Advance(t, 11*time.Minute)
+			require.Zero(t, open.Load(), "the worker catches up within the Advance")
+		})
+		require.Equal(t, long, late.Load())
+	}
+}
+
 // claimScenario has a handler whose claim expires after five minutes, beside a cron job that runs every minute.
 func claimScenario(t *testing.T, c *samsatest.Cluster) {
 	var late atomic.Bool

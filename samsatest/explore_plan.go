@@ -196,10 +196,7 @@ func planOutages(arrivals []arrival, advances []advance, inputs int) (all []inje
 		return nil
 	}
 	slots := slices.DeleteFunc(slices.Clone(arrivals), func(a arrival) bool { return !a.cron })
-	for n, a := range arrivals {
-		if slices.ContainsFunc(arrivals[:n], func(other arrival) bool { return other.stream == a.stream }) {
-			continue
-		}
+	for _, a := range firstArrivals(arrivals) {
 		// It outlasts any timeout that the scenario waits for.
 		i := injection{action: outage, point: point{stream: a.stream}, delay: a.at, length: min(advances[0].length, maxOutage), inputs: inputs}
 		if len(slots) > 0 {
@@ -232,30 +229,52 @@ func outageBesideCron(a arrival, slots []arrival, limit time.Duration) time.Dura
 	return first.at - a.at + min((slots[next].at-first.at)/4, time.Minute)
 }
 
-// withLongOutages adds a longer outage for each that a cron job has shortened. It ends shortly before the job's last
-// slot, at which the job can still catch up.
+// withLongOutages adds an outage for each stream whose own a cron job has shortened or ruled out, as it does for
+// the streams that it feeds.
 func withLongOutages(outages []injection, arrivals []arrival) []injection {
 	first := slices.IndexFunc(arrivals, func(a arrival) bool { return a.cron })
-	if first < 0 {
+	if first < 0 || len(outages) == 0 {
 		return outages
 	}
 	slots := slices.DeleteFunc(slices.Clone(arrivals), func(a arrival) bool { return a.stream != arrivals[first].stream })
-	if len(slots) < 2 {
-		return outages
-	}
-	last, previous := slots[len(slots)-1].at, slots[len(slots)-2].at
-	end := last - min((last-previous)/4, time.Minute)
-	all := slices.Clone(outages)
-	for _, i := range outages {
-		isCronJob := slices.ContainsFunc(arrivals, func(a arrival) bool { return a.cron && a.stream == i.stream })
-		length := min(end-i.delay, maxOutage).Round(time.Second)
-		if !isCronJob && length > i.length {
-			i.length = length
-			i.long = true
-			all = append(all, i)
+	inputs, end := outages[0].inputs, outages[0].end // the same in all
+	var long []injection
+	for _, a := range firstArrivals(arrivals) {
+		var short time.Duration
+		if n := slices.IndexFunc(outages, func(i injection) bool { return i.stream == a.stream }); n >= 0 {
+			short = outages[n].length
+		}
+		length := min(longOutage(a, slots, end), maxOutage).Round(time.Second)
+		if !a.cron && length > short {
+			long = append(long, injection{action: outage, point: point{stream: a.stream}, delay: a.at, length: length, inputs: inputs, end: end, long: true})
 		}
 	}
-	return all
+	slices.SortStableFunc(long, func(a, b injection) int { return cmp.Compare(a.name(), b.name()) })
+	return slices.Concat(outages, long)
+}
+
+// longOutage returns the length of an outage that begins at a, or at most 0 for none. It ends shortly before the
+// last slot, at which the job can still catch up. If no slot follows, it takes half of the time until end.
+func longOutage(a arrival, slots []arrival, end time.Duration) time.Duration {
+	last := slots[len(slots)-1].at
+	switch {
+	case a.at >= last:
+		return (end - a.at) / 2
+	case len(slots) < 2:
+		return 0
+	}
+	previous := slots[len(slots)-2].at
+	return last - min((last-previous)/4, time.Minute) - a.at
+}
+
+// firstArrivals returns the first arrival of each stream.
+func firstArrivals(arrivals []arrival) (first []arrival) {
+	for _, a := range arrivals {
+		if !slices.ContainsFunc(first, func(other arrival) bool { return other.stream == a.stream }) {
+			first = append(first, a)
+		}
+	}
+	return first
 }
 
 // planLags lets each group lag in each of its topics. A topic with several groups, and a group with several topics, also lag as a whole.

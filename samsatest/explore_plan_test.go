@@ -109,6 +109,34 @@ func TestLongOutageEndsBeforeLastSlot(t *testing.T) {
 	}
 }
 
+func TestOutputOfCronJobGetsOnlyALongOutage(t *testing.T) {
+	plain, cron := stream{callPoint, "g", "a"}, stream{callPoint, "report", "slots"}
+	const end = 5 * time.Hour
+	for name, c := range map[string]struct {
+		slots    []time.Duration
+		at, want time.Duration
+	}{
+		"at the first slot":    {[]time.Duration{time.Minute, 2 * time.Minute, 3 * time.Minute}, time.Minute, 105 * time.Second},
+		"at the last slot":     {[]time.Duration{time.Hour, 4 * time.Hour}, 4 * time.Hour, 30 * time.Minute},
+		"at the only slot":     {[]time.Duration{time.Hour}, time.Hour, time.Hour},
+		"just before the last": {[]time.Duration{time.Minute, 2 * time.Minute}, 110 * time.Second, 0},
+	} {
+		var arrivals []arrival
+		for _, at := range c.slots {
+			arrivals = append(arrivals, arrival{cron, at, true})
+		}
+		arrivals = append(arrivals, arrival{plain, c.at, false}, arrival{plain, c.at + time.Second, false})
+		short := planOutages(arrivals, []advance{{end, end}}, 3)
+		require.Equal(t, []string{"outage:report:slots"}, namesOf(short), name)
+		want := slices.Clone(short)
+		if c.want > 0 {
+			want = append(want, injection{action: outage, point: point{stream: plain}, delay: c.at, length: c.want, inputs: 3, end: end, long: true})
+		}
+		require.Equal(t, want, withLongOutages(short, arrivals), name)
+		require.Empty(t, withLongOutages(nil, arrivals), "without exactly one Advance")
+	}
+}
+
 func TestOmittedTrialsAreNamedByKind(t *testing.T) {
 	at := func(a action, key string) injection {
 		return injection{action: a, point: point{stream{callPoint, "g", "t"}, key, 1}}
