@@ -24,8 +24,9 @@ import (
 // and the timers are committed together with the records that it has sent. Otherwise it changes nothing, and is retried.
 // A key exists while it has a timer or a value that is not zero, until [handle.DeleteState] deletes both.
 //
-// Records keep their order if they have the same topic and the same key from their sender. Others may reach the state
-// in any order, so a reply can arrive before its request.
+// Records keep their order if they have the same topic, the same partition and the same key from their sender. Others
+// may reach the state in any order, so a reply can arrive before its request. Adding partitions to an input moves keys,
+// so their later records can overtake the earlier ones. A process that replays such an input logs a warning.
 //
 // # Timers
 //

@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/process"
 )
 
@@ -37,7 +38,11 @@ func (p *processPlan) registerHelpers(main handle.Config) {
 	a.registerGroup(inputs.Group, func(ctx context.Context) error {
 		var routes []handle.Route
 		for name, input := range p.inputs {
-			routes = append(routes, handle.Route{Topic: name, Func: input.forward})
+			replay := keystate.NewReplayWatch(a.client, inputs.Logger, inputs.Group, name)
+			routes = append(routes, handle.Route{Topic: name, Func: func(ctx context.Context, rec samsa.Record) error {
+				replay.Observe(ctx, &rec)
+				return input.forward(ctx, rec)
+			}})
 		}
 		mux, err := handle.NewMux(routes...)
 		if err != nil {

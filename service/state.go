@@ -20,7 +20,9 @@ import (
 // plain value that any number of Apps can share.
 type State[S any] struct {
 	// Codec names the compacted topic that stores the values, and converts them. The topic gets the
-	// partitions and the replication of the handler's input.
+	// partitions and the MinISR of the handler's input. It gets the cluster's default number of replicas,
+	// up to three, even if the input has fewer, and the input's number if that is above three. During a
+	// resize, it gets the defaults for both MinISR and replicas.
 	Codec samsa.TypedTopic[S]
 }
 
@@ -51,7 +53,8 @@ func JSONState[S any](name string) State[S] { return State[S]{Codec: samsa.JSON[
 // record takes effect exactly once. See [handle.RunState] and [handle.DeleteState].
 //
 // The key is the one that the sender has given the record. If the Key of topic returns another, the App
-// logs a warning.
+// logs a warning. It also warns when the handler replays a topic that has gained partitions, because the
+// records of a key from before and after that are applied in any order.
 //
 // A state belongs to one group and one topic. If it has another, Run fails. To rename the group, set
 // [handle.Config.FormerGroup] in an option.
@@ -75,7 +78,13 @@ func HandleState[T, S any](a *App, group string, topic Topic[T], state State[S],
 				return a.callHandler(ctx, Call{Group: group}, func(ctx context.Context) error { return fn(ctx, value, s) })
 			}
 		}
-		return handle.RunState(ctx, a.client, cfg, topic.Codec, state.Codec, warnOfOtherKey(a.logger, group, topic, wrapped))
+		checked := warnOfOtherKey(a.logger, group, topic, wrapped)
+		replay := keystate.NewReplayWatch(a.client, cfg.Logger, cfg.Group, topic.Codec.Name)
+		return handle.RunState(ctx, a.client, cfg, topic.Codec, state.Codec, func(ctx context.Context, value T, s *S) error {
+			rec, _ := handle.Current(ctx)
+			replay.Observe(ctx, &rec)
+			return checked(ctx, value, s)
+		})
 	})
 }
 

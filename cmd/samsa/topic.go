@@ -308,6 +308,9 @@ func createTopic(f *flagSet) func(*invocation) error {
 	}
 }
 
+const movedKeysWarning = "more partitions move keys but not their records, so a handler with state or a process " +
+	"that replays the topic will apply a key's records out of order; "
+
 func alterTopic(f *flagSet) func(*invocation) error {
 	var cfg samsa.TopicConfig
 	total := f.Int("partitions", 0, "`number` of partitions from now on, and not fewer than before; a key may go to another partition then")
@@ -345,7 +348,11 @@ func alterTopic(f *flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
-		if err := c.confirm("change topic %s to%s", t.Name(), changes); err != nil {
+		warning := ""
+		if *total > len(t.Partitions()) {
+			warning = movedKeysWarning
+		}
+		if err := c.confirm("%schange topic %s to%s", warning, t.Name(), changes); err != nil {
 			return err
 		}
 		if cfg != (samsa.TopicConfig{}) {
