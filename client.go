@@ -68,9 +68,12 @@ func newClient(r *cluster.Router) *Client {
 // cluster is silent for a minute, and an address in cfg.Addrs leads to an unrelated one, the client logs
 // an error and uses that one until its own responds again.
 //
-// If the cluster is replaced by a restore, a recovery or a newly founded one, the client switches for good
-// once no broker of the old one responds. Until that cluster has a topic in service, the client waits for the
-// restore of the topics that it was using. Then:
+// If the cluster is replaced by a restore, a recovery or a newly founded one, the client switches once no
+// broker of the old one responds. After a restore or a recovery, it never returns. Otherwise it returns if the
+// old cluster responds in place of the new one: at once if the new one is empty, and else after a minute.
+//
+// Until the new cluster has a topic in service, the client waits for the restore of the topics that it was
+// using. Then:
 //
 //   - A producer delivers its pending records within their DeliveryTimeout. A send that was in flight
 //     at the loss or at the switch may fail with [ErrOutcomeUnknown].

@@ -43,7 +43,9 @@
 //
 //	A8 Once none of its brokers responds, a client follows a cluster that has replaced its own: one
 //	   that was restored or recovered from it, that was founded after the client lost contact, or that
-//	   runs a release too old to say. It does not return, unless the replacement is still empty.
+//	   runs a release too old to say. It never returns to a cluster from which its present one was
+//	   restored or recovered. To another former one it returns at once if the present one is empty,
+//	   and after [ForeignClusterDelay] if the former one has taken back an address of its brokers.
 //	A9 It follows any other cluster only at a seed address and after [ForeignClusterDelay], and
 //	   returns as soon as its own responds.
 package identity

@@ -15,9 +15,11 @@ const ForeignClusterDelay = time.Minute
 // A Lineage decides which cluster a dialled client follows (rules A8 and A9). The zero value is ready
 // to use.
 type Lineage struct {
-	lastContact time.Time        // with the cluster that the client follows
-	diversion   *diversion       // nil unless that is a foreign one
-	replaced    []partition.UUID // the client's earlier clusters
+	lastContact time.Time  // with the cluster that the client follows
+	diversion   *diversion // nil unless that is a foreign one
+
+	// former has the ID and the last known topics of each of the client's earlier clusters.
+	former map[partition.UUID]*partition.Image
 }
 
 // A diversion remembers the client's own cluster while it follows a foreign one.
@@ -66,11 +68,11 @@ func (l *Lineage) Step(now time.Time, current *partition.Image, r Response) Move
 		return move
 	case Stay:
 		if l.Diverted() && descendsFrom(r.Image, &l.diversion.own) { // a restore has begun there
-			l.abandon(l.diversion.own.Cluster)
+			l.abandon(&l.diversion.own)
 		}
 	case Replace:
 		own, _ := l.ownCluster(current)
-		l.abandon(own.Cluster)
+		l.abandon(own)
 	case Divert:
 		if !l.Diverted() {
 			l.diversion = &diversion{*current, l.lastContact}
@@ -84,20 +86,28 @@ func (l *Lineage) Step(now time.Time, current *partition.Image, r Response) Move
 
 func (l *Lineage) decide(now time.Time, current *partition.Image, r Response) Move {
 	own, lostAt := l.ownCluster(current)
-	switch next := r.Image; {
+	next := r.Image
+	former, isFormer := l.former[next.Cluster]
+	switch {
 	case next.Cluster == current.Cluster, current.Cluster == partition.UUID{}:
 		return Stay
 	case next.Cluster == own.Cluster && next.Offset >= own.Offset:
 		return Return
 	case next.Cluster == own.Cluster, !r.AllFailed && !l.Diverted():
 		return Ignore
-	case slices.Contains(l.replaced, next.Cluster) && isEmpty(own): // the brokers had started on the wrong disks
-		return Replace
-	case slices.Contains(l.replaced, next.Cluster):
+	case isFormer && (descendsFrom(own, former) || descendsFrom(current, former)):
 		return Ignore
+	case isFormer && (isEmpty(own) || descendsFrom(next, own)):
+		return Replace
+	case isFormer: // its age or its release does not make it a replacement
 	case descendsFrom(next, own), !next.ReportsAge, foundedAfter(now, next, own, lostAt):
 		return Replace
-	case r.FromSeed && r.AllFailed && now.Sub(l.lastContact) >= ForeignClusterDelay:
+	}
+	waited := r.AllFailed && now.Sub(l.lastContact) >= ForeignClusterDelay
+	switch {
+	case waited && isFormer && sharesAddress(next, own): // the brokers had started on the wrong disks
+		return Replace
+	case waited && r.FromSeed:
 		return Divert
 	}
 	return Ignore
@@ -111,11 +121,12 @@ func (l *Lineage) ownCluster(current *partition.Image) (*partition.Image, time.T
 	return current, l.lastContact
 }
 
-func (l *Lineage) abandon(cluster partition.UUID) {
-	l.diversion = nil
-	if !slices.Contains(l.replaced, cluster) {
-		l.replaced = append(l.replaced, cluster)
+func (l *Lineage) abandon(own *partition.Image) {
+	if l.former == nil {
+		l.former = make(map[partition.UUID]*partition.Image)
 	}
+	l.former[own.Cluster] = &partition.Image{Cluster: own.Cluster, Topics: own.Topics}
+	l.diversion = nil
 }
 
 // descendsFrom reports whether next was recovered or restored from own. A restore keeps topic IDs.
@@ -136,8 +147,13 @@ func foundedAfter(now time.Time, next, own *partition.Image, lostAt time.Time) b
 	if !founded.Equal(lostAt) {
 		return founded.After(lostAt)
 	}
+	return sharesAddress(next, own)
+}
+
+// sharesAddress reports whether a broker of next has registered the address of a broker of own.
+func sharesAddress(next, own *partition.Image) bool {
 	return slices.ContainsFunc(next.Brokers, func(b partition.Broker) bool {
-		return slices.ContainsFunc(own.Brokers, func(old partition.Broker) bool { return old.Addr == b.Addr })
+		return slices.ContainsFunc(own.Brokers, func(old partition.Broker) bool { return b.Addr != "" && old.Addr == b.Addr })
 	})
 }
 

@@ -122,18 +122,51 @@ func TestDivertedClientFollowsRestoreOfItsOwnCluster(t *testing.T) {
 	}
 }
 
-func TestLineageReturnsToReplacedClusterOnlyFromEmptyOne(t *testing.T) {
-	for _, empty := range []bool{false, true} {
-		c, replacement := newTestClient(), imageOf(2)
-		replacement.Age = 0
-		want := Ignore
-		if empty {
-			replacement.Topics = nil
-			want = Replace
-		}
-		require.Equal(t, Replace, c.receive(time.Second, replacement))
-		require.Equal(t, Ignore, c.probe(imageOf(1)))
-		require.Equal(t, want, c.receive(time.Hour, imageOf(1)))
+func TestLineageDecidesOnFormerCluster(t *testing.T) {
+	type image = partition.Image
+	for name, tt := range map[string]struct {
+		change            func(former, present *image) // both have the same address
+		atOnce, afterWait Move
+	}{
+		"founded":                {func(_, _ *image) {}, Ignore, Replace},
+		"at another address":     {func(_, p *image) { p.Brokers = imageOf(2).Brokers }, Ignore, Divert},
+		"addresses withheld":     {func(f, _ *image) { f.Brokers[0].Addr = "" }, Ignore, Divert},
+		"earlier release":        {func(f, _ *image) { f.ReportsAge = false }, Ignore, Replace},
+		"empty":                  {func(_, p *image) { p.Topics = nil }, Replace, Replace},
+		"restored":               {func(_, p *image) { *p = restoredFrom(1, *p) }, Ignore, Ignore},
+		"restored the other way": {func(f, _ *image) { *f = restoredFrom(2, *f) }, Replace, Replace},
+		"restored, and the source has been emptied": {func(f, p *image) {
+			*p = restoredFrom(1, *p)
+			f.Topics = nil
+		}, Ignore, Ignore},
+		"recovered and empty": {func(_, p *image) {
+			p.Predecessors = []partition.UUID{{1}}
+			p.Topics = nil
+		}, Ignore, Ignore},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for silence, want := range map[time.Duration]Move{ForeignClusterDelay - 1: tt.atOnce, ForeignClusterDelay: tt.afterWait} {
+				c, former, present := newTestClient(), imageOf(1), imageOf(2)
+				present.Age = 0
+				present.Brokers = former.Brokers
+				require.Equal(t, Replace, c.receive(time.Second, present))
+				tt.change(&former, &present)
+				require.Equal(t, Stay, c.receive(time.Second, present))
+				require.Equal(t, Ignore, c.step(silence, Response{Image: &former, FromSeed: true}), "another broker may respond")
+				require.Equal(t, want, c.receive(0, former))
+			}
+		})
+	}
+}
+
+func TestDivertedClientIgnoresSourceOfEitherCluster(t *testing.T) {
+	for _, restored := range []int{0, 1} {
+		c, images := newTestClient(), []partition.Image{imageOf(2), imageOf(3)}
+		images[0].Age = 0
+		images[restored] = restoredFrom(1, images[restored])
+		require.Equal(t, Replace, c.receive(time.Second, images[0]))
+		require.Equal(t, Divert, c.receive(time.Hour, images[1]))
+		require.Equal(t, Ignore, c.receive(time.Hour, imageOf(1)))
 	}
 }
 

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -115,7 +116,7 @@ func TestClientFollowsUnrelatedClusterOnlyThroughSeed(t *testing.T) {
 	})
 }
 
-func TestClientFollowsReplacementAtOnceAndForGood(t *testing.T) {
+func TestClientFollowsReplacementAtOnceAndStaysWithRestore(t *testing.T) {
 	replacements := map[string]func(own *site) *site{
 		"founded later": func(own *site) *site {
 			own.stop(1)
@@ -149,9 +150,58 @@ func TestClientFollowsReplacementAtOnceAndForGood(t *testing.T) {
 				replacement.stop(1)
 				n.point(own.addr(1), own.addr(1))
 				own.start(1)
+				require.Error(t, own.send(client, "refused", 50*time.Second))
+				time.Sleep(15 * time.Second)
+				if name == "founded later" {
+					own.mustSend(client, "returned")
+					own.requireValues(1, "own", "returned")
+					return
+				}
 				require.Error(t, own.send(client, "refused", 3*time.Minute))
 				own.requireValues(1, "own")
 			})
 		})
 	}
+}
+
+func TestClientReturnsAfterBrokerHasRunWithoutItsVolume(t *testing.T) {
+	withNamedNetwork(t, func(t *testing.T, n *namedNetwork) {
+		own := n.startSite("own", 1, 1)
+		client := own.dial(own.addr(1))
+		producer := ordersProducer(t, client, samsa.ProducerConfig{})
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "kitchen", Topics: []string{"orders"}})
+		require.NoError(t, err)
+		sendAndReceive := func(value string) {
+			record := samsa.Record{Topic: "orders", Value: []byte(value)}
+			_, err := producer.Send(n.ctx, record)
+			if errors.Is(err, samsa.ErrUnknownTopic) { // the other cluster's topic has another ID
+				_, err = producer.Send(n.ctx, record)
+			}
+			require.NoError(t, err)
+			for received := ""; received != value; {
+				recs, err := consumer.Poll(n.ctx, 1)
+				require.NoError(t, err)
+				received = string(recs[0].Value)
+			}
+		}
+		sendAndReceive("before")
+		own.stop(1)
+
+		time.Sleep(time.Second)
+		volume := own.disks[1]
+		delete(own.disks, 1)
+		own.start(1)
+		time.Sleep(time.Second)
+		require.NoError(t, client.EnsureTopic(n.ctx, samsa.TopicConfig{Name: "orders", Partitions: 1}))
+		sendAndReceive("misplaced")
+		own.stop(1)
+
+		own.disks[1] = volume
+		own.start(1)
+		time.Sleep(65 * time.Second)
+		sendAndReceive("after")
+		own.requireValues(1, "own", "before", "after")
+		require.NotContains(t, own.logs.String(), `msg="cluster unreachable`)
+		require.NoError(t, client.Close())
+	})
 }
