@@ -254,7 +254,7 @@ type (
 		Predecessors []UUID
 
 		// Age is the time since the cluster was founded. It is negative unless the responding broker has
-		// taken part in that since its start. ReportsAge is false for a broker of release 0.6.0 or earlier.
+		// taken part in that. ReportsAge is false for a broker of release 0.6.0 or earlier.
 		Age        time.Duration
 		ReportsAge bool
 

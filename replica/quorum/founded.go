@@ -3,7 +3,6 @@ package quorum
 import (
 	"bytes"
 	"path/filepath"
-	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -30,16 +29,6 @@ func (e *Engine) IsFounder() bool { return e.founder.Load() }
 
 // IsFounder is [Engine.IsFounder].
 func (q *Quorum) IsFounder() bool { return q.runner.engine.IsFounder() }
-
-// Age returns the time since the cluster was founded, or -1 unless this process has taken part in that.
-func (q *Quorum) Age() time.Duration {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.foundedAt.IsZero() {
-		return -1
-	}
-	return time.Since(q.foundedAt)
-}
 
 func encodeFounded(cluster partition.UUID) []byte {
 	var w wire.Writer

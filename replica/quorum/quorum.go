@@ -194,7 +194,6 @@ type Quorum struct {
 	cfg        Config
 	peers      Peers
 	selfRaftID uint64
-	mayFound   bool          // the directory belonged to no cluster at the start
 	runner     *engineRunner // state of the Run goroutine
 
 	incomingRaftBatches chan raftBatch
@@ -210,7 +209,7 @@ type Quorum struct {
 	status             Status
 	statusChanged      chan struct{}
 	diskSyncInProgress bool      // a disk sync is in progress
-	foundedAt          time.Time // zero unless this process has taken part in founding the cluster
+	foundedAt          time.Time // zero if unknown; see founding_time.go
 }
 
 // An engineRequest is an engine operation that Run performs for a waiting caller.
@@ -253,7 +252,8 @@ func Open(cfg Config, peers Peers, applier Applier) (*Quorum, error) {
 	}
 	engine.reconciler, _ = applier.(reconcilingApplier)
 	r.engine, q.runner = engine, r
-	q.mayFound = engine.storage.state.Cluster == partition.UUID{}
+	r.mayFound = engine.storage.state.Cluster == partition.UUID{}
+	q.foundedAt = engine.storage.readFoundingTime()
 	q.cfg, q.selfRaftID, q.status = engine.cfg, engine.selfRaftID, engine.Status()
 	return q, nil
 }
@@ -305,9 +305,6 @@ func (q *Quorum) publishStatus(s Status) {
 
 // publishStatusLocked is like publishStatus, but requires q.mu to be held.
 func (q *Quorum) publishStatusLocked(s Status) {
-	if q.mayFound && q.foundedAt.IsZero() && q.IsFounder() {
-		q.foundedAt = time.Now()
-	}
 	if !q.status.equalIgnoringIndexes(s) {
 		close(q.statusChanged)
 		q.statusChanged = make(chan struct{})

@@ -27,6 +27,7 @@ type engineRunner struct {
 	sendResults      chan sendResult
 	ticker           *time.Ticker // stopped while the engine needs no ticks
 	tickerRunning    bool
+	mayFound         bool      // the directory belonged to no cluster at the start, and no founding has been recorded
 	tickedAhead      bool      // the ticker's next tick has been taken already
 	reliableSince    time.Time // the start, or the latest failed call
 	quiescence       quiescence
@@ -178,6 +179,7 @@ func (r *engineRunner) startRequest(req engineRequest) {
 func (r *engineRunner) drainEngineWork() error {
 	for {
 		began := time.Now()
+		r.recordFounding()
 		worked, err := r.engine.Work()
 		r.extendElectionAfterSlowWrite(began)
 		if r.diskSyncHung && err == nil {
