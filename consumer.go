@@ -326,8 +326,9 @@ func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
 // commit to complete. Without arguments, it commits all processed records. If the error matches
 // [ErrOutcomeUnknown], the commit may or may not have taken effect.
 //
-// The consumer must have read the highest given record of each partition since it was assigned that
-// partition, or last moved in it with Seek. Otherwise Commit commits nothing, and the error matches [ErrNotAssigned].
+// The consumer must have read the highest given record of each partition. It must also have read that one
+// or the first given one since it was assigned the partition, or last moved in it with Seek. Otherwise
+// Commit commits nothing, and the error matches [ErrNotAssigned].
 func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	in := make([]consume.Record, len(recs))
 	for i, r := range recs {

@@ -63,12 +63,12 @@ func (c *Consumer) commitRecords(ctx context.Context, recs []Record) error {
 }
 
 // markRecordsProcessed marks records as processed and returns the positions to commit. The highest
-// record of each partition determines its position, so that one must have been delivered. If the
-// records are rejected, it changes nothing.
+// record of each partition determines its position. If the records are rejected, it changes nothing.
 func (c *Consumer) markRecordsProcessed(recs []Record) ([]pendingCommit, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var commits []pendingCommit
+	var firsts []offsetEpoch // for each commit, the position after the first given record
 	for i := range recs {
 		rec := &recs[i]
 		p := c.partitionOf(rec)
@@ -78,12 +78,13 @@ func (c *Consumer) markRecordsProcessed(recs []Record) ([]pendingCommit, error) 
 		m := offsetEpoch{rec.Offset + 1, rec.Epoch}
 		if at := slices.IndexFunc(commits, func(pc pendingCommit) bool { return pc.partition == p }); at < 0 {
 			commits = append(commits, pendingCommit{p, m})
+			firsts = append(firsts, m)
 		} else if rec.Offset > commits[at].position.offset-1 { // m.offset may have overflowed
 			commits[at].position = m
 		}
 	}
-	for _, pc := range commits {
-		if p := pc.partition; !p.hasPosition || !p.progress.wasDelivered(pc.position) {
+	for i, pc := range commits {
+		if p := pc.partition; !p.mayCommit(firsts[i], pc.position) {
 			return nil, &Error{p.name, fmt.Errorf("%w: the record at offset %d has not been read since the partition was assigned", ErrNotAssigned, pc.position.offset-1)}
 		}
 	}
@@ -93,6 +94,19 @@ func (c *Consumer) markRecordsProcessed(recs []Record) ([]pendingCommit, error) 
 	}
 	c.noteProgress()
 	return commits, nil
+}
+
+// mayCommit reports whether a batch may be committed, given the positions after its first and its
+// highest record. The highest must have been delivered. If that was before the last reset, the first
+// must have been delivered again since, as in a batch that spans a rejoin or a Seek.
+func (p *partitionState) mayCommit(first, highest offsetEpoch) bool {
+	if !p.hasPosition {
+		return false
+	}
+	if p.progress.wasDelivered(highest) {
+		return true
+	}
+	return p.progress.wasDelivered(first) && p.history.contains(highest.offset-1)
 }
 
 // partitionOf returns the partition that a record came from, or nil. A record of a topic that has

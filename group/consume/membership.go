@@ -216,6 +216,7 @@ func (c *Consumer) loseAllPartitions() {
 		}
 		c.fetch.receivedBeforeLoss[p.id] = p.receivedAt
 		c.noteRemoval(p)
+		c.keepHistory(p)
 		p.removed, p.reader = true, nil
 		p.generation++
 	}
@@ -297,6 +298,7 @@ func (c *Consumer) quiescePartitions(generation int, ids []partition.ID) (parts 
 func (c *Consumer) removePartitions(parts []*partitionState) {
 	for _, p := range parts {
 		c.noteRemoval(p)
+		c.keepHistory(p)
 		p.removed = true
 		p.generation++
 	}
@@ -356,6 +358,7 @@ func (c *Consumer) assignPartitions(generation int, ids []partition.ID) {
 	if len(parts) == 0 {
 		return
 	}
+	c.pruneHistories()
 	announced := c.cfg.OnAssigned == nil
 	if !announced {
 		if announced = c.blockDelivery(func() bool { return c.membership.generation == generation }); announced {
@@ -432,7 +435,8 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 
 // addPartition starts tracking a partition, which has no position yet. The caller must hold mu.
 func (c *Consumer) addPartition(tp TopicPartition, id partition.ID) *partitionState {
-	p := &partitionState{name: tp, id: id, receivedAt: c.fetch.receivedBeforeLoss[id]}
+	p := &partitionState{name: tp, id: id, receivedAt: c.fetch.receivedBeforeLoss[id], history: c.unassignedHistories[id]}
+	delete(c.unassignedHistories, id)
 	p.progress = offsetProgress{delivered: unknownOffset, processed: unknownOffset, committed: unknownOffset}
 	p.leader, p.failedLeader = Leader{Epoch: log.NoEpoch}, Leader{Epoch: log.NoEpoch}
 	c.partitions = append(c.partitions, p)

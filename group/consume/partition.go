@@ -50,6 +50,7 @@ type partitionState struct {
 	name                     TopicPartition
 	id                       partition.ID
 	progress                 offsetProgress
+	history                  deliveryHistory
 	paused                   bool
 	seekCalled               bool // Seek was called, so offset 0 stands for the oldest record
 	revoking                 bool // the partition is being revoked, and delivery has stopped
@@ -109,6 +110,7 @@ func (p *partitionState) seekTo(off log.Offset) {
 
 // resetPosition moves p to m and resets its progress to that position.
 func (p *partitionState) resetPosition(m offsetEpoch) {
+	p.recordDeliveries()
 	p.progress.reset(m)
 	p.validEpoch = m.epoch
 	p.seekTo(m.offset)

@@ -209,6 +209,7 @@ func (o *TransactionalOffsets) Rewind() {
 	for _, p := range c.partitions {
 		if to := p.progress.rewindTarget; p.hasPosition && to.offset < p.progress.delivered.offset {
 			o.awaitsRead = o.awaitsRead || p.progress.hasUncommittedRecords()
+			p.recordDeliveries()
 			p.progress.rewindTo(to)
 			c.refetchFrom(p, to.offset)
 		}

@@ -1,0 +1,137 @@
+package consume
+
+import (
+	"math"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+func TestDeliveryHistoryMergesAndTruncatesRanges(t *testing.T) {
+	var h deliveryHistory
+	for _, r := range []offsetRange{{20, 25}, {1, 3}, {8, 8}, {10, 12}, {12, 14}, {9, 10}, {30, 31}, {21, 22}, {4, 5}} {
+		h.add(r)
+	}
+	require.Equal(t, deliveryHistory{{1, 3}, {4, 5}, {9, 14}, {20, 25}, {30, 31}}, h)
+	h.add(offsetRange{2, 10})
+	h.truncate(30)
+	require.Equal(t, deliveryHistory{{1, 14}, {20, 25}}, h)
+	h.truncate(22)
+	require.Equal(t, deliveryHistory{{1, 14}, {20, 22}}, h)
+	for offset, want := range map[log.Offset]bool{19: false, 20: true, 21: true, 22: false} {
+		require.Equal(t, want, h.contains(offset), offset)
+	}
+}
+
+func TestDeliveryHistoryDropsItsLowestRanges(t *testing.T) {
+	var h deliveryHistory
+	for i := range log.Offset(maxHistoryRanges + 1) {
+		h.add(offsetRange{2 * i, 2*i + 1})
+	}
+	require.Len(t, h, maxHistoryRanges)
+	require.Equal(t, offsetRange{2, 3}, h[0])
+}
+
+func recordsAt(offsets ...log.Offset) (recs []Record) {
+	for _, offset := range offsets {
+		recs = append(recs, Record{Topic: "a", Epoch: 1, Record: log.Record{Offset: offset}})
+	}
+	return recs
+}
+
+func TestCommitOfBatchThatSpansAReset(t *testing.T) {
+	reassign := func(c *Consumer) {
+		c.addPartition(testTopicPartition(0), testPartitionID(0)).resetPosition(offsetEpoch{5, 1})
+	}
+	resets := map[string]func(*testing.T, *Consumer){ // each returns to offset 5
+		"seek": func(t *testing.T, c *Consumer) { require.NoError(t, c.Seek(testTopicPartition(0), 5)) },
+		"loss": func(_ *testing.T, c *Consumer) {
+			c.loseAllPartitions()
+			c.pruneHistories()
+			reassign(c)
+		},
+		"revocation": func(_ *testing.T, c *Consumer) {
+			c.removePartitions(c.partitions)
+			reassign(c)
+		},
+		"aborted transaction": func(t *testing.T, c *Consumer) {
+			o, err := c.TransactionalOffsets(true)
+			require.NoError(t, err)
+			o.Rewind()
+		},
+	}
+	batches := map[string]struct {
+		offsets  []log.Offset // 20, 21 and 5 to 9 were delivered before the reset, and 5 and 6 since
+		accepted bool
+	}{
+		"spans it":                {[]log.Offset{5, 6, 7, 8, 9, 5, 6}, true},
+		"wholly from before":      {[]log.Offset{7, 8, 9}, false},
+		"first is from before":    {[]log.Offset{7, 8, 9, 5}, false},
+		"highest is unread":       {[]log.Offset{5, 9, 10}, false},
+		"highest was skipped":     {[]log.Offset{5, 19}, false},
+		"highest is the greatest": {[]log.Offset{5, math.MaxInt64}, false},
+	}
+	for resetName, reset := range resets {
+		for batchName, tt := range batches {
+			t.Run(resetName+"/"+batchName, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := newFakeCluster()
+					c := newUnstartedConsumer(t, manualCommitConfig(), f, 1)
+					p := c.partitions[0]
+					p.resetPosition(offsetEpoch{20, 1})
+					p.progress.markDelivered(21, 1)
+					p.resetPosition(offsetEpoch{5, 1})
+					p.progress.markDelivered(9, 1)
+					reset(t, c)
+					c.partitions[0].paused = true
+					c.partitions[0].progress.markDelivered(6, 1)
+
+					err := c.Commit(t.Context(), recordsAt(tt.offsets...)...)
+					if !tt.accepted {
+						require.ErrorIs(t, err, ErrNotAssigned)
+						require.Empty(t, f.commitRequests)
+						return
+					}
+					require.NoError(t, err)
+					require.NoError(t, c.Commit(t.Context(), recordsAt(6)...))
+					require.EqualValues(t, 10, f.committedOffset(testPartitionID(0)), "the second commit must not move it back")
+				})
+			})
+		}
+	}
+}
+
+func TestCommitRejectsHighestRecordThatTheLogHasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := truncatedCluster{fakeCluster: newFakeCluster(), firstLost: 7}
+		c := newUnstartedConsumer(t, manualCommitConfig(), cluster, 1)
+		p := c.partitions[0]
+		p.resetPosition(offsetEpoch{5, 1})
+		p.progress.markDelivered(9, 1)
+		p.seekTo(10)
+		c.validatePosition(cluster, p, p.id, offsetEpoch{10, 1}, Leader{Broker: 1, Epoch: 2})
+		p.progress.markDelivered(7, 2)
+		require.ErrorIs(t, c.Commit(t.Context(), recordsAt(7, 8)...), ErrNotAssigned)
+	})
+}
+
+func TestAssignmentDropsHistoriesOfDeletedTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		f.appendRecords(testPartitionID(0), 1)
+		f.assignPartitions(testPartitionID(0))
+		c := newTestConsumer(t, groupConfig(), f)
+		deleted := partition.ID{Topic: partition.UUID{0xff}}
+		c.mu.Lock()
+		c.unassignedHistories = map[partition.ID]deliveryHistory{deleted: {{0, 1}}, testPartitionID(1): {{0, 1}}}
+		c.mu.Unlock()
+		readRecords(t, t.Context(), c, 1)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		require.Equal(t, map[partition.ID]deliveryHistory{testPartitionID(1): {{0, 1}}}, c.unassignedHistories)
+	})
+}
