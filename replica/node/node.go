@@ -84,6 +84,7 @@ type Node struct {
 	transactionCoordinators TransactionCoordinators // nil unless AttachTransactions was called
 
 	dir        *datadir.Dir
+	origin     directoryOrigin
 	tailCache  *log.Memory // cache shared by all partitions
 	flushLimit *log.FlushLimit
 	diskSpace  *log.Space
@@ -182,6 +183,7 @@ func open(ctx context.Context, cfg Config, watch *latencyTrackingFS) (*Node, err
 		return nil, err
 	}
 	n.establishReserve()
+	n.origin = readDirectoryOrigin(n.cfg, n.dir)
 	n.timekeeper = newTimekeeper(n.sharedNodeState, wallclock.FromContext(ctx), n.dir.ID() == cfg.Fresh)
 	n.markDataDirStale = n.dir.MarkAsOldCopy
 	n.syncsAreSlow = n.dir.Journal().SlowDisk
@@ -237,6 +239,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(n.monitorDiskStalls)
 	loops.Go(n.warnWhileUpgradeIncomplete)
 	loops.Go(n.runUpgradeProgressLoop)
+	loops.Go(n.saveDirectoryOrigin)
 	loops.Go(n.runHighWatermarkCheckpointLoop)
 	<-n.ctx.Done()
 	n.disk.setStopping(true)

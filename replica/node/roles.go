@@ -153,6 +153,9 @@ func (h roleCallbacks) Start(f datadir.Found) *local.Replica {
 // Give applies an assignment on the replica's owner, and waits for it.
 func (h roleCallbacks) Give(c *local.Replica, assignment *replica.Assignment) {
 	r := h.node.replica(c.ID)
+	if h.node.origin.neverUpgraded { // however low the level was when the partition was created
+		c.SetMetadataLevel(h.node.MetadataLevel(), false)
+	}
 	r.runExclusively(func(now time.Time) { r.applyAssignment(now, assignment) })
 	h.node.warnOfPreUpgradeRecordDeletion(r)
 }
