@@ -13,7 +13,7 @@ import (
 
 func TestDeliveryHistoryMergesAndTruncatesRanges(t *testing.T) {
 	var h deliveryHistory
-	for _, r := range []offsetRange{{20, 25}, {1, 3}, {8, 8}, {10, 12}, {12, 14}, {9, 10}, {30, 31}, {21, 22}, {4, 5}} {
+	for _, r := range []offsetRange{{20, 25}, {1, 3}, {8, 8}, {10, 12}, {9, 10}, {12, 14}, {30, 31}, {21, 22}, {4, 5}} {
 		h.add(r)
 	}
 	require.Equal(t, deliveryHistory{{1, 3}, {4, 5}, {9, 14}, {20, 25}, {30, 31}}, h)
