@@ -78,13 +78,7 @@ func HandleState[T, S any](a *App, group string, topic Topic[T], state State[S],
 				return a.callHandler(ctx, Call{Group: group}, func(ctx context.Context) error { return fn(ctx, value, s) })
 			}
 		}
-		checked := warnOfOtherKey(a.logger, group, topic, wrapped)
-		replay := keystate.NewReplayWatch(a.client, cfg.Logger, cfg.Group, topic.Codec.Name)
-		return handle.RunState(ctx, a.client, cfg, topic.Codec, state.Codec, func(ctx context.Context, value T, s *S) error {
-			rec, _ := handle.Current(ctx)
-			replay.Observe(ctx, &rec)
-			return checked(ctx, value, s)
-		})
+		return handle.RunState(ctx, a.client, cfg, topic.Codec, state.Codec, warnOfOtherKey(a.logger, group, topic, wrapped))
 	})
 }
 

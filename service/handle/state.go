@@ -39,6 +39,9 @@ import (
 // many partitions as the input, but at least two. A dead letter counts once even if [SendBack] is
 // interrupted, or is repeated within a day.
 //
+// RunState warns when it replays an input that has gained partitions, because the records of a key from
+// before and after that are applied in any order.
+//
 // Keys that start with "\x00samsa/" are reserved, and consumers of the state see tombstones for them. A
 // backup of the state or its input includes "<state>.owner-<hash>", which records the owner. If a state
 // has values but no owner, and the group lacks an offset in a partition with records, RunState fails.
@@ -71,6 +74,8 @@ func RunState[T, S any](ctx context.Context, client *samsa.Client, cfg Config, i
 		return fmt.Errorf("handle: %w", err)
 	case fn == nil:
 		return errNilHandler
+	case client == nil:
+		return errors.New("handle: the client is nil")
 	case input.Decode == nil:
 		return fmt.Errorf("handle: typed topic %q has no Decode function", input.Name)
 	case state.Encode == nil || state.Decode == nil:
@@ -88,8 +93,14 @@ func RunState[T, S any](ctx context.Context, client *samsa.Client, cfg Config, i
 	cfg.Consumer.CommitRetention = cmp.Or(cfg.Consumer.CommitRetention, stateCommitRetention)
 	activeStates.Add(1)
 	defer activeStates.Add(-1)
+	replay := keystate.NewReplayWatch(client, cfg.Logger, cfg.Group, input.Name)
+	watched := func(ctx context.Context, in T, value *S) error {
+		rec, _ := Current(ctx)
+		replay.Observe(ctx, &rec)
+		return fn(ctx, in, value)
+	}
 	return run(ctx, client, cfg, handlers{
-		single: typedWith(input, withState(state, fn), codecTypeOf(state)),
+		single: typedWith(input, withState(state, watched), codecTypeOf(state)),
 		state:  &stateBinder{names: keystate.Names{Group: cfg.Group, Input: input.Name, State: state.Name}, formerGroup: cfg.FormerGroup},
 	})
 }
