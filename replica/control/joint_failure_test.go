@@ -190,3 +190,30 @@ func TestTornReplicasWithMinISROneAreElectedOnlyIfNobodyOutlivedThem(t *testing.
 		require.Equal(t, want, k.leaderAfter(time.Hour), "outlived: %t", outlived)
 	}
 }
+
+func TestSuspectRegistrationDoesNotWaitWhereItGainsNothing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		durability partition.Durability
+		isr        []partition.BrokerID
+	}{
+		"not Synced":  {partition.Unsynced, brokerIDs(1, 2)},
+		"last member": {partition.Synced, brokerIDs(1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newClusterWithBrokers(t, 2)
+			id := k.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 1, Durability: tt.durability})
+			k.sendAlterISR(k.newAlterISRRequest(id, tt.isr...))
+			next := partition.BrokerEpoch(k.metadataOffset + 1)
+			require.Equal(t, RegisterResponse{Epoch: next}, k.registerOnly(1, id))
+		})
+	}
+}
+
+func TestRestartEndsTheWaitForAMembersResponse(t *testing.T) {
+	k := newClusterWithBrokers(t, 2)
+	id := k.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 1})
+	k.fenceOnly(1)
+	k.registerOnly(2)
+	require.NotContains(t, k.controller.failures.awaited, partition.BrokerID(2))
+	require.Equal(t, brokerIDs(1, 2), k.partitionState(id).ELR)
+}
