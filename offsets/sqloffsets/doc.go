@@ -60,7 +60,8 @@
 // # Databases
 //
 // The package uses only database/sql, and works with any driver whose placeholders are $1 or ?. It
-// is tested with PostgreSQL, MariaDB and SQLite.
+// is tested with PostgreSQL (pgx and lib/pq), SQLite (modernc.org/sqlite and mattn/go-sqlite3) and
+// MariaDB (go-sql-driver/mysql, its only driver in common use).
 //
 // On MySQL, keep statements that commit implicitly, such as CREATE TABLE, out of the transaction. Do
 // moves the offset back if your function then fails, but cannot after a crash or a cancellation.

@@ -5,6 +5,8 @@ go 1.26.0
 require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.13.0
+	github.com/lib/pq v1.12.3
+	github.com/mattn/go-sqlite3 v1.14.55
 	github.com/samsalog/samsa v0.0.0-20270101223129-f5815b9345be
 	github.com/stretchr/testify v1.12.1
 	modernc.org/sqlite v1.64.0

@@ -35,27 +35,24 @@ import (
 // For a long run, use: go test -run OnDatabase -kills 1000 -timeout 30m
 var kills = flag.Int("kills", 5, "how many active relays to kill on each database")
 
-var databases = []struct {
-	name  string
-	start func(testing.TB) sqltest.Database
-}{{"SQLite", sqltest.SQLite}, {"PostgreSQL", sqltest.Postgres}, {"MariaDB", sqltest.MariaDB}}
-
 func TestOutboxOnDatabase(t *testing.T) {
-	for _, d := range databases {
-		t.Run(d.name, func(t *testing.T) {
+	for _, d := range sqltest.Drivers {
+		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
-			db := d.start(t)
+			db := d.Start(t)
 			t.Run("schema", func(t *testing.T) { testSchema(t, db.DB) })
 			t.Run("fields", func(t *testing.T) { testFields(newFixture(t, db.DB, samsatest.Config{})) })
 			t.Run("restore", func(t *testing.T) { testRestore(newSite(t, db.DB)) })
 			t.Run("consumer", func(t *testing.T) { testConsumer(newSite(t, db.DB)) })
-			if d.name == "PostgreSQL" { // the other servers have no users
+			if d.Database == "PostgreSQL" { // the other servers have no users
 				t.Run("privileges", func(t *testing.T) { testPrivileges(newFixture(t, db.DB, samsatest.Config{}), db) })
 			}
-			if d.name != "SQLite" { // it has one writer at a time
+			if d.Database != "SQLite" { // it has one writer at a time
 				t.Run("late commit", func(t *testing.T) { testLateCommit(newFixture(t, db.DB, samsatest.Config{})) })
 			}
-			t.Run("kills", func(t *testing.T) { testKills(t, db) })
+			if d.Name != "pq" && d.Name != "mattn" { // it is slow, and a killed process gets no error from its driver
+				t.Run("kills", func(t *testing.T) { testKills(t, db) })
+			}
 		})
 	}
 }
@@ -348,9 +345,9 @@ func benchmarkDrain(b *testing.B, f *fixture) {
 
 // BenchmarkOutbox uses records of 100 bytes and a broker on disk. The databases do not sync.
 func BenchmarkOutbox(b *testing.B) {
-	for _, d := range databases {
-		b.Run(d.name, func(b *testing.B) {
-			f := newFixture(b, d.start(b).DB, samsatest.Config{Dir: b.TempDir()})
+	for _, d := range sqltest.Drivers {
+		b.Run(d.String(), func(b *testing.B) {
+			f := newFixture(b, d.Start(b).DB, samsatest.Config{Dir: b.TempDir()})
 			rec := samsa.Record{Topic: "orders", Key: []byte("key"), Value: make([]byte, 100)}
 			b.Run("drain", func(b *testing.B) { benchmarkDrain(b, f) })
 			f.relay(f.outbox)

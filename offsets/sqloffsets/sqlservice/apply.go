@@ -21,7 +21,7 @@ func (h *handler) handle(ctx context.Context, fn txFunc) error {
 	rec, _ := handle.Current(ctx)
 	l, err := h.openLedger(ctx)
 	if err != nil {
-		return wrapError(err)
+		return wrapError(sqlconn.DiagnoseQuery(ctx, h.db, err))
 	}
 	if l.Kind == sqlkind.SQLite {
 		release, err := h.shared.becomeWriter(ctx)
@@ -32,7 +32,7 @@ func (h *handler) handle(ctx context.Context, fn txFunc) error {
 	}
 	before, err := h.lookUp(ctx, l, &rec)
 	if err != nil {
-		return h.ledgerError(ctx, err)
+		return h.ledgerError(ctx, sqlconn.DiagnoseQuery(ctx, h.db, err))
 	}
 	if before.applied {
 		return h.skip(ctx, l, before)

@@ -22,10 +22,10 @@ import (
 )
 
 func TestOnDatabase(t *testing.T) {
-	for name, start := range map[string]func(testing.TB) sqltest.Database{"SQLite": sqltest.SQLite, "PostgreSQL": sqltest.Postgres, "MariaDB": sqltest.MariaDB} {
-		t.Run(name, func(t *testing.T) {
+	for _, driver := range sqltest.Drivers {
+		t.Run(driver.String(), func(t *testing.T) {
 			t.Parallel()
-			db := start(t)
+			name, db := driver.Database, driver.Start(t)
 			if name != "SQLite" { // first, while no other connection is about to close
 				t.Run("exhausted connections", func(t *testing.T) { testExhaustedConnections(newSite(t, db.DB), db) })
 			}
@@ -35,7 +35,9 @@ func TestOnDatabase(t *testing.T) {
 			t.Run("rival loop", func(t *testing.T) { testRivalLoop(newSite(t, db.DB)) })
 			t.Run("explicit commit", func(t *testing.T) { testEarlyCommit(newSite(t, db.DB), (*sql.Tx).Commit) })
 			t.Run("other outboxes", func(t *testing.T) { testBacklogsOfOtherOutboxes(newSite(t, db.DB)) })
-			if name != "SQLite" { // it has one writer at a time
+			if name == "SQLite" {
+				t.Run("locked database", func(t *testing.T) { testLockedDatabase(newSite(t, db.DB), db) })
+			} else { // SQLite has one writer at a time
 				t.Run("loop overtakes a call", func(t *testing.T) { testLoopOvertakesACall(newSite(t, db.DB)) })
 				t.Run("handler overtakes a loop", func(t *testing.T) { testHandlerOvertakesALoop(newSite(t, db.DB)) })
 				t.Run("merge during a call", func(t *testing.T) { testMergeDuringACall(newSite(t, db.DB)) })
@@ -48,6 +50,7 @@ func TestOnDatabase(t *testing.T) {
 				t.Run("implicit commit in a loop", func(t *testing.T) { testImplicitCommitInALoop(newSite(t, db.DB)) })
 			}
 			if name == "PostgreSQL" {
+				t.Run("unsupported statement", func(t *testing.T) { testUnsupportedStatementUsesAttempt(newSite(t, db.DB)) })
 				t.Run("search path", func(t *testing.T) { testSearchPath(newSite(t, db.DB)) })
 				t.Run("least privileges", func(t *testing.T) { testLeastPrivileges(newSite(t, db.DB), db) })
 				serializable, err := sql.Open(db.DriverName, db.Source+" default_transaction_isolation=serializable")

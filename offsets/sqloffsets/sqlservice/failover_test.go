@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 	"github.com/samsalog/samsa/offsets/sqloffsets/outbox"
+	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -29,10 +31,24 @@ const (
 
 func TestFailoverOnPostgreSQL(t *testing.T) {
 	t.Parallel()
-	f := failOver(t, sqltest.PostgresFailover)
+	t.Run("pgx", func(t *testing.T) { testFailoverOnPostgreSQL(t, "pgx", "read only connection") })
+	t.Run("pq", func(t *testing.T) { testFailoverOnPostgreSQL(t, "postgres", "server is in hot standby mode") })
+}
+
+// rejection is the driver's error for a standby if it requires the primary.
+func testFailoverOnPostgreSQL(t *testing.T, driver, rejection string) {
+	t.Parallel()
+	f := failOver(t, func(t testing.TB, prepare func(sqltest.Database)) sqltest.Failover {
+		return sqltest.PostgresFailover(t, driver, prepare)
+	})
 	f.runCommonTests(t)
+	const serializable = " default_transaction_isolation=serializable"
+	f.run(t, "standby refuses to open the ledger", func(s *site) {
+		testHandlerWaitsForPrimary(s, f.Endpoint(s, serializable), "serializable", readOnlyCause)
+	})
+	f.run(t, "standby refuses a lookup", func(s *site) { testLookupOnStandby(s, f.Endpoint(s, serializable)) })
 	f.run(t, "driver rejects a standby", func(s *site) {
-		testHandlerWaitsForPrimary(s, f.Endpoint(s, " target_session_attrs=read-write"), "primary-only", "read only connection")
+		testHandlerWaitsForPrimary(s, f.Endpoint(s, " target_session_attrs=read-write"), "primary-only", rejection)
 	})
 	f.run(t, "handler makes its transaction read-only", func(s *site) {
 		testOwnReadOnlyErrorUsesAttempt(s, "read-only", func(ctx context.Context, tx *sql.Tx, p payment) error {
@@ -118,6 +134,27 @@ func testHandlerWaitsForPrimary(s *site, pool *sqltest.Endpoint, group, cause st
 	pool.Move()
 	s.awaitResults(in, 1)
 	require.Empty(s, s.letters(group))
+	require.Equal(s, []int{1}, s.booked())
+}
+
+// The first call leaves the handler with an open ledger, and with connections to the standby alone.
+func testLookupOnStandby(s *site, pool *sqltest.Endpoint) {
+	pool.Move()
+	var called atomic.Bool
+	in := s.open()
+	Handle(in.App, "lookup", payments, pool.DB, func(ctx context.Context, tx *sql.Tx, p payment) error {
+		if called.Swap(true) {
+			return book(ctx, tx, p)
+		}
+		pool.MoveBack()
+		pool.SetMaxIdleConns(0)
+		return handle.Later(0, nil)
+	}, oneAttempt)
+	in.run()
+	s.awaitLog(readOnlyCause)
+	pool.Move()
+	s.awaitResults(in, 1)
+	require.Empty(s, s.letters("lookup"))
 	require.Equal(s, []int{1}, s.booked())
 }
 

@@ -237,3 +237,39 @@ func (s *site) awaitResults(in *instance, n int64) {
 		return results >= n
 	})
 }
+
+// The statement has the state with which a standby refuses to begin a transaction.
+func testUnsupportedStatementUsesAttempt(s *site) {
+	in := s.start("billing", func(ctx context.Context, tx *sql.Tx, _ payment) error {
+		_, err := tx.ExecContext(ctx, "SELECT count(*) FROM booked FOR UPDATE")
+		return err
+	}, oneAttempt)
+	s.pay(in, 1)
+	s.awaitResults(in, 1)
+	letters := s.letters("billing")
+	require.Len(s, letters, 1)
+	require.Contains(s, letters[0].Error, "0A000")
+}
+
+// The first call fails with the driver's error for a database that another connection has locked.
+func testLockedDatabase(s *site, d sqltest.Database) {
+	impatient, err := sql.Open(d.DriverName, d.Source)
+	require.NoError(s, err)
+	s.Cleanup(func() { _ = impatient.Close() })
+	impatient.SetMaxOpenConns(1)
+	_, err = impatient.ExecContext(s.ctx, "PRAGMA busy_timeout = 0")
+	require.NoError(s, err)
+	conflicts := make(chan error, 1)
+	in := s.start("billing", func(ctx context.Context, tx *sql.Tx, p payment) error {
+		if len(conflicts) > 0 {
+			return book(ctx, tx, p)
+		}
+		_, err := impatient.ExecContext(ctx, "DELETE FROM booked")
+		conflicts <- err
+		return err
+	}, oneAttempt)
+	s.pay(in, 1)
+	s.awaitResults(in, 1)
+	require.ErrorContains(s, <-conflicts, "locked")
+	require.Equal(s, []int{1}, s.booked())
+}

@@ -46,6 +46,17 @@ func Exec(ctx context.Context, db *sql.DB, statement string, args ...any) (resul
 	return result, err
 }
 
+// DiagnoseQuery takes the error of a query that has used the pool directly, because any server can
+// normally serve it. If a standby has refused it, DiagnoseQuery evicts such connections, and the
+// result matches [IsWithoutPrimary]. Otherwise it is cause.
+func DiagnoseQuery(ctx context.Context, db *sql.DB, cause error) error {
+	if !sqlkind.IsSerializableOnStandby(cause) || IsWithoutPrimary(cause) {
+		return cause
+	}
+	_, _ = Exec(ctx, db, "SELECT 1")
+	return explain(cause)
+}
+
 // retry repeats try while its connection is unusable: once for each idle connection, and once for a
 // new one.
 func retry(db *sql.DB, try func() error) error {

@@ -33,6 +33,7 @@ func beginOnce(ctx context.Context, db *sql.DB, firstWrite func(*sql.Tx) error) 
 	}
 	inner, err := conn.BeginTx(ctx, nil)
 	if err != nil {
+		err = sqlkind.ExplainBegin(err)
 		release(conn, err)
 		return nil, err
 	}

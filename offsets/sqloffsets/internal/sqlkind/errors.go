@@ -2,6 +2,7 @@ package sqlkind
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -36,14 +37,37 @@ func IsReadOnly(err error) bool {
 	if hasText(err, "Error 1290") { // it names the option that prevents the statement
 		return hasText(err, "--read-only", "--super-read-only")
 	}
-	return hasState(err, "25006") || hasText(err, "Error 1792", "Error 1836", "Error 1874")
+	return hasState(err, "25006") || errors.Is(err, errStandby) || IsSerializableOnStandby(err) ||
+		hasText(err, "Error 1792", "Error 1836", "Error 1874")
 }
 
-// IsRejectedAsReadOnly reports whether pgx has closed a new connection, because its
+// featureNotSupported is PostgreSQL's state for some refusals of a standby, but also for many
+// mistakes in a statement.
+const featureNotSupported = "0A000"
+
+var errStandby = errors.New("the server is a standby")
+
+// ExplainBegin makes the error of BeginTx match [IsReadOnly] if it comes from a standby, which
+// refuses lib/pq's BEGIN READ WRITE. It ignores the message, because the server may translate that.
+func ExplainBegin(err error) error {
+	if hasState(err, featureNotSupported) {
+		return fmt.Errorf("%w: %w", errStandby, err)
+	}
+	return err
+}
+
+// IsSerializableOnStandby reports whether a standby of PostgreSQL has refused a statement because of
+// its isolation level. If that level is the default, the standby refuses queries too.
+func IsSerializableOnStandby(err error) bool {
+	return hasState(err, featureNotSupported) && hasText(err, "serializable mode in a hot standby")
+}
+
+// IsRejectedAsReadOnly reports whether pgx or lib/pq has closed a new connection, because its
 // target_session_attrs require the primary.
 func IsRejectedAsReadOnly(err error) bool {
 	return hasText(err, "ValidateConnect failed: read only connection",
-		"ValidateConnect failed: server is in standby mode")
+		"ValidateConnect failed: server is in standby mode") ||
+		hasCause(err, "session is read-only", "server is in hot standby mode")
 }
 
 // IsUnknownSavepoint recognizes that error of MySQL.
@@ -60,4 +84,18 @@ func hasText(err error, texts ...string) bool {
 	return err != nil && slices.ContainsFunc(texts, func(text string) bool {
 		return strings.Contains(err.Error(), text)
 	})
+}
+
+// hasCause reports whether err wraps an error with exactly one of the texts. It is for texts that
+// could also be part of an application's error.
+func hasCause(err error, texts ...string) bool {
+	switch e := err.(type) {
+	case nil:
+		return false
+	case interface{ Unwrap() error }:
+		return hasCause(e.Unwrap(), texts...)
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(e.Unwrap(), func(err error) bool { return hasCause(err, texts...) })
+	}
+	return slices.Contains(texts, err.Error())
 }

@@ -1,11 +1,13 @@
 package sqlkind
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/lib/pq"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -42,8 +44,10 @@ func TestIsOutOfConnectionsMatchesOnlyLimits(t *testing.T) {
 
 func TestIsReadOnlyIgnoresOtherServerOptions(t *testing.T) {
 	for err, want := range map[error]bool{
-		postgresError("25006", "cannot execute INSERT in a read-only transaction"): true,
-		postgresError("25P02", "current transaction is aborted"):                   false,
+		postgresError("25006", "cannot execute INSERT in a read-only transaction"):   true,
+		postgresError("0A000", "cannot use serializable mode in a hot standby"):      true,
+		postgresError("0A000", "FOR UPDATE is not allowed with aggregate functions"): false,
+		postgresError("25P02", "current transaction is aborted"):                     false,
 
 		mysqlError(1290, "running with the --read-only option"):                 true,
 		mysqlError(1290, "running with the --read-only=ON option"):              true,
@@ -56,5 +60,25 @@ func TestIsReadOnlyIgnoresOtherServerOptions(t *testing.T) {
 		nil: false,
 	} {
 		assert.Equal(t, want, IsReadOnly(err), "%v", err)
+	}
+}
+
+func TestRefusedBeginIsReadOnlyInAnyLanguage(t *testing.T) {
+	refusal := &pq.Error{Code: "0A000", Message: "translated"}
+	assert.True(t, IsReadOnly(ExplainBegin(refusal)))
+	assert.False(t, IsReadOnly(refusal), "in another statement")
+	assert.False(t, IsReadOnly(ExplainBegin(&pq.Error{Code: "57P01"})))
+}
+
+func TestIsRejectedAsReadOnlyMatchesWholeErrorsOfPQ(t *testing.T) {
+	secondHost := fmt.Errorf("connecting to b:5432: %w", errors.New("server is in hot standby mode"))
+	for err, want := range map[error]bool{
+		errors.New("session is read-only"):                        true,
+		errors.Join(errors.New("connection refused"), secondHost): true,
+		errors.New("the customer's session is read-only"):         false,
+
+		nil: false,
+	} {
+		assert.Equal(t, want, IsRejectedAsReadOnly(err), "%v", err)
 	}
 }

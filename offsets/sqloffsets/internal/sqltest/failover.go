@@ -25,23 +25,23 @@ type Failover struct {
 
 // PostgresFailover calls prepare with a primary. It then promotes a standby, and restarts the former
 // primary in recovery.
-func PostgresFailover(t testing.TB, prepare func(Database)) Failover {
+func PostgresFailover(t testing.TB, driver string, prepare func(Database)) Failover {
 	t.Helper()
 	formerDir := initPostgres(t)
-	primary, stopPrimary := startPostgres(t, formerDir)
+	primary, stopPrimary := startPostgres(t, driver, formerDir)
 	prepare(primary)
 
 	standbyDir := serverDir(t)
 	runCommand(t, standbyDir, findProgram("pg_basebackup"), "--host="+formerDir, "--username=samsa", "--pgdata=data",
 		"--write-recovery-conf", "--checkpoint=fast", "--no-sync")
-	standby, _ := startPostgres(t, standbyDir)
+	standby, _ := startPostgres(t, driver, standbyDir)
 
 	stopPrimary()
 	var promoted bool
 	require.NoError(t, standby.QueryRowContext(t.Context(), "SELECT pg_promote(true, 600)").Scan(&promoted))
 	require.True(t, promoted)
 	runCommand(t, formerDir, "touch", "data/standby.signal")
-	former, _ := startPostgres(t, formerDir)
+	former, _ := startPostgres(t, driver, formerDir)
 	return Failover{Former: former, Promoted: standby, Admin: standby}
 }
 
@@ -111,6 +111,9 @@ func (f Failover) Endpoint(t testing.TB, options string) *Endpoint {
 
 // Move directs new connections to the promoted server. Existing ones stay open.
 func (e *Endpoint) Move() { e.moved.Store(true) }
+
+// MoveBack undoes [Endpoint.Move].
+func (e *Endpoint) MoveBack() { e.moved.Store(false) }
 
 // Fill leaves n idle connections in the pool.
 func (e *Endpoint) Fill(t testing.TB, n int) {

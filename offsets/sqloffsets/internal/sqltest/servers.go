@@ -17,6 +17,7 @@ import (
 
 	_ "github.com/go-sql-driver/mysql" // registers the driver
 	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver
+	_ "github.com/lib/pq"              // registers the driver
 	"github.com/stretchr/testify/require"
 )
 
@@ -33,10 +34,34 @@ func findProgram(name string) string {
 	return found[len(found)-1]
 }
 
+// A Driver is a way to reach a kind of database.
+type Driver struct {
+	Database string
+	Name     string
+	Start    func(testing.TB) Database
+}
+
+func (d Driver) String() string { return d.Database + " with " + d.Name }
+
+// Drivers has the two most used drivers of each database, but MariaDB has only one in common use.
+// The build tag libsqlite3 adds the second one of SQLite.
+var Drivers = []Driver{
+	{"SQLite", "modernc", SQLite},
+	{"PostgreSQL", "pgx", Postgres},
+	{"PostgreSQL", "pq", postgresWithPQ},
+	{"MariaDB", "mysql", MariaDB},
+}
+
 // Postgres starts a server that listens only on a Unix socket in a temporary directory.
 func Postgres(t testing.TB) Database {
 	t.Helper()
-	db, _ := startPostgres(t, initPostgres(t))
+	db, _ := startPostgres(t, "pgx", initPostgres(t))
+	return db
+}
+
+func postgresWithPQ(t testing.TB) Database {
+	t.Helper()
+	db, _ := startPostgres(t, "postgres", initPostgres(t))
 	return db
 }
 
@@ -54,11 +79,11 @@ func initPostgres(t testing.TB) (dir string) {
 	return dir
 }
 
-func startPostgres(t testing.TB, dir string) (db Database, stop func()) {
+func startPostgres(t testing.TB, driver, dir string) (db Database, stop func()) {
 	t.Helper()
 	server := serverCommand(t, dir, findProgram("postgres"), "-D", "data", "-k", dir, "-h", "", "-F")
 	stop = startServer(t, server, syscall.SIGINT)
-	return connect(t, "pgx", "host="+dir+" user=samsa dbname=postgres"), stop
+	return connect(t, driver, "host="+dir+" user=samsa dbname=postgres sslmode=disable"), stop
 }
 
 func serverDir(t testing.TB) string {
