@@ -115,9 +115,12 @@ func isDialTimeout(err error) bool {
 	return ok && e.timedOut
 }
 
-// isTemporaryLookupError reports whether err leaves open what the host name resolves to. If the
+// isInconclusiveLookup reports whether err leaves open what the host name resolves to. If the
 // context expires during a lookup, package net returns such an error with either of its resolvers.
-func isTemporaryLookupError(err error) bool {
+//
+// DNSError.Temporary is too narrow: Go's own resolver sets it for no response code but SERVFAIL,
+// and the C library's only for EAI_AGAIN. Both set IsNotFound if the name has no address.
+func isInconclusiveLookup(err error) bool {
 	e, ok := errors.AsType[*net.DNSError](err)
-	return ok && e.Temporary() && !e.IsNotFound
+	return ok && !e.IsNotFound
 }

@@ -106,7 +106,7 @@ func (n *node) getOrDialConn(ctx context.Context, key connKey) (*outgoingConn, e
 	}
 }
 
-// runDial performs a regular dial. If the lookup fails temporarily, it falls back to the last
+// runDial performs a regular dial. If the lookup is inconclusive, it falls back to the last
 // address that worked.
 func (n *node) runDial(ctx context.Context, key connKey, slot *connDialState) {
 	slack := busy.Slack()
@@ -116,7 +116,7 @@ func (n *node) runDial(ctx context.Context, key connKey, slot *connDialState) {
 	n.mu.Lock()
 	fallback := slot.history.lastWorkingAddr
 	n.mu.Unlock()
-	if fallback != "" && isTemporaryLookupError(err) {
+	if fallback != "" && isInconclusiveLookup(err) {
 		lookupErr := err
 		limit := max(time.Until(deadline), minFallbackTimeout)
 		conn, err = n.dialTarget(ctx, key, slot, fallback, limit+slack)
@@ -176,7 +176,7 @@ func (n *node) runExtendedDial(ctx context.Context, key connKey, slot *connDialS
 		}
 	}
 	n.mu.Unlock()
-	conclusive := target == string(key.addr) && !isDialTimeout(err) && !isTemporaryLookupError(err)
+	conclusive := target == string(key.addr) && !isDialTimeout(err) && !isInconclusiveLookup(err)
 	if err == nil || conclusive {
 		n.finishDial(ctx, key, slot, conn, err, time.Since(began))
 	}

@@ -39,9 +39,9 @@
 // the address. A successful dial lowers the limit again. The one-second dials continue meanwhile,
 // so the longer one does not delay the connection to a peer that returns.
 //
-// If a lookup fails temporarily or has no result after a second, the node dials the IP address of
-// its last connection to that name that worked. It verifies the peer's certificate as it would
-// after a lookup. "No such host" is not a temporary failure.
+// If a lookup has no result after a second, or fails with any error but "no such host", the node
+// dials the IP address of its last connection to that name that worked. It verifies the peer's
+// certificate as it would after a lookup.
 //
 // # Certificates
 //

@@ -31,7 +31,7 @@ type Config struct {
 	// Without TLS and Plain, a TCP connection that it returns must be on the loopback interface.
 	//
 	// Dial is called concurrently, also for one address, and must return once ctx is done. If it
-	// returns a temporary or timed-out [*net.DNSError], it is called again with the remote IP address
+	// returns a [*net.DNSError] without IsNotFound, it is called again with the remote IP address
 	// and port of the last connection to addr that worked. That does not happen if the port differs
 	// from the one in addr, as it does with a proxy.
 	//
