@@ -47,10 +47,26 @@ func (q *partitionQueue) runSendAttempt(w *attemptContextCache, b *batch, a *sen
 func (q *partitionQueue) newRequest(b *batch, timeout time.Duration) partition.ProduceRequest {
 	return partition.ProduceRequest{
 		ID: q.id, Epoch: log.NoEpoch, Acks: q.producer.cfg.Acks,
-		// The leader's timeout is slightly shorter, so that its TimedOut response arrives in time.
-		TimeoutMs: int32(min(max(1, (timeout-timeout/16)/time.Millisecond), math.MaxInt32)),
+		TimeoutMs: int32(leaderTimeout(timeout).Milliseconds()),
 		Built:     b.sizeIfValidationSkippable(),
 	}
+}
+
+// leaderTimeout returns the leader's timeout for an attempt. It is slightly shorter, so that a
+// TimedOut response arrives in time.
+func leaderTimeout(timeout time.Duration) time.Duration {
+	return min(max(1, (timeout-timeout/16)/time.Millisecond), math.MaxInt32) * time.Millisecond
+}
+
+// hasTimedOut reports whether a, which ended with err, has used up its time. The code alone does not
+// show that: the client's own broker also responds with TimedOut if its wait is canceled, as it is
+// when the leader changes.
+func (a *sendAttempt) hasTimedOut(took time.Duration, err error) bool {
+	if a.resp.Code == partition.TimedOut {
+		limit := leaderTimeout(a.timeout)
+		return took >= limit-limit/16 // the leader's clock may be faster
+	}
+	return err != nil && took >= a.timeout && !errors.Is(err, ErrNotSent)
 }
 
 // endAttempt completes a, whose response and class are set, and adapts the queue's pace to it.
@@ -60,8 +76,8 @@ func (q *partitionQueue) endAttempt(b *batch, a *sendAttempt, began time.Time, e
 	if err == nil && (code == partition.UnknownTopic || code == partition.TopicDeleted) {
 		q.producer.invalidateTopic(q.topic)
 	}
-	a.timedOut = code == partition.TimedOut || err != nil && took >= a.timeout && !errors.Is(err, ErrNotSent)
-	a.failedEarly = !a.timedOut && took < a.timeout && (errors.Is(err, ErrNotSent) || code != partition.OK)
+	a.timedOut = a.hasTimedOut(took, err)
+	a.failedEarly = code != partition.TimedOut && took < a.timeout && (errors.Is(err, ErrNotSent) || code != partition.OK)
 	if a.resultClass == window.Written {
 		q.recordAck(ended, b, took)
 	}
