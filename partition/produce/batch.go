@@ -28,6 +28,7 @@ type batch struct {
 	expectedID            window.BatchID  // the ID that the batch will probably get
 	encodedWithID         window.BatchID  // the ID in the header of the encoded batch
 	reservedBytes         int             // charged to the memory budget
+	chargedOverhead       int             // charged in addition; see overhead.go
 	deadline              time.Time
 	openedAt              time.Duration // on the producer's timestampClock
 	completed             chan struct{} // closed once all receivers are notified; created by flush

@@ -34,7 +34,7 @@ func (s *batchPool) get() *batch {
 	b := s.batches[n-1]
 	s.batches[n-1] = nil
 	s.batches = s.batches[:n-1]
-	s.pooledBytes -= b.bufferCapacity
+	s.pooledBytes -= b.reusableBytes()
 	return b
 }
 
@@ -44,10 +44,10 @@ func (s *batchPool) put(b *batch, limit int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.batches = append(s.batches, b)
-	s.pooledBytes += b.bufferCapacity
+	s.pooledBytes += b.reusableBytes()
 	n := 0
 	for ; s.pooledBytes > limit; n++ {
-		s.pooledBytes -= s.batches[n].bufferCapacity
+		s.pooledBytes -= s.batches[n].reusableBytes()
 	}
 	s.batches = slices.Delete(s.batches, 0, n)
 	if s.pooledBytes > smallPoolBytes && s.clearTimer == nil {

@@ -31,6 +31,8 @@ const (
 // against a second limit of the same size. A partition whose leader is silent cannot be told from a slow
 // link, so a partition with nothing pending may overtake other waiters, and exceed the limit slightly.
 //
+// The overhead of waiting records counts only against the capacity, because no link carries it.
+//
 // A callback may send records, and holds up its partition until it returns. It must not wait for
 // space, because the records that would free it may be queued behind the callback. The budget cannot
 // distinguish a callback from other goroutines, so while callbacks run, any caller may exceed the
@@ -43,6 +45,7 @@ type memoryBudget struct {
 	pendingBytesLimit       int        // current limit on pending bytes; at most capacity
 	freeBytes               int        // unused part of the limit; negative if the limit is exceeded
 	unavailableBytes        int        // pending for unavailable partitions, and not deducted from freeBytes
+	overheadBytes           int        // not part of the pending bytes
 	isLinkSlow              bool       // according to the latest written batch
 	limitLastHalvedAt       time.Time  // when the limit was last halved
 	activeCallbacks         int        // number of senders that are running callbacks
@@ -135,7 +138,8 @@ func (b *memoryBudget) grantIfCallbacksStalled(c *budgetWaiter, rounds *int) boo
 	if i < 0 {
 		return true // granted in the meantime
 	}
-	if b.activeCallbacks == 0 || b.finishedCallbackBatches != *rounds || !b.fitsCapacity(c.wantedBytes) {
+	fitsWithoutOverhead := b.pendingBytes()+c.wantedBytes <= b.capacity // a callback could never free that
+	if b.activeCallbacks == 0 || b.finishedCallbackBatches != *rounds || !fitsWithoutOverhead {
 		*rounds = b.finishedCallbackBatches
 		return false
 	}
@@ -169,7 +173,27 @@ func (b *memoryBudget) pendingBytes() int {
 }
 
 // fitsCapacity reports whether the buffer can hold n more bytes. The caller holds mu.
-func (b *memoryBudget) fitsCapacity(n int) bool { return b.pendingBytes()+n <= b.capacity }
+func (b *memoryBudget) fitsCapacity(n int) bool { return n <= b.unusedCapacity() }
+
+// unusedCapacity is negative only after a stalled callback has been granted space. The caller holds mu.
+func (b *memoryBudget) unusedCapacity() int { return b.capacity - b.pendingBytes() - b.overheadBytes }
+
+// chargeOverhead charges as many of n bytes as the buffer can hold, and returns their number.
+func (b *memoryBudget) chargeOverhead(n int) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	n = min(n, max(0, b.unusedCapacity()))
+	b.overheadBytes += n
+	return n
+}
+
+// releaseOverhead returns the overhead of a batch. The release of its bytes must follow, and serves
+// the waiters.
+func (b *memoryBudget) releaseOverhead(n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.overheadBytes -= n
+}
 
 // freeBytesFor returns the unused part of the limit that applies to an account. The caller holds mu.
 func (b *memoryBudget) freeBytesFor(a *budgetAccount) int {

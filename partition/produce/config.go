@@ -32,7 +32,7 @@ type Config struct {
 	// Zero means 512 KiB.
 	BatchBytes int
 
-	// BufferBytes limits the total size of the records that are queued or in flight, over all
+	// BufferBytes limits the memory of the records that are queued or in flight, over all
 	// partitions. At the limit, sends block until space is available. On a slow link the effective
 	// limit is lower, so that the buffered records arrive within DeliveryTimeout.
 	//

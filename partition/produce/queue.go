@@ -131,6 +131,8 @@ func (q *partitionQueue) currentBatchTooOld() bool {
 func (q *partitionQueue) sealIfFullAndPlanSends(res *enqueueResult) {
 	if q.currentBatch.builder.Size() >= q.batchSizeLimit() {
 		q.sealCurrentBatch()
+	} else {
+		q.chargeOverhead(overheadStep)
 	}
 	res.batchToPipeline = q.nextBatchToPipeline()
 	res.becameSender = q.tryBecomeSender()
@@ -143,6 +145,7 @@ func (q *partitionQueue) failRecordsInSendOrder(err error, n int, done Receiver)
 	active := q.hasSender
 	if active {
 		q.getOrCreateCurrentBatch().addRejectedRecords(err, n, done)
+		q.chargeOverhead(overheadStep)
 	}
 	q.mu.Unlock()
 	if !active {
@@ -173,6 +176,7 @@ func (q *partitionQueue) getOrCreateCurrentBatch() *batch {
 // sealCurrentBatch closes the current batch, and moves records without a key on to the next
 // partition. The caller holds mu.
 func (q *partitionQueue) sealCurrentBatch() {
+	q.chargeOverhead(0)
 	q.sealedBatches = append(q.sealedBatches, q.currentBatch)
 	q.currentBatch.expectedID = q.expectedBatchID
 	q.expectedBatchID = q.expectedBatchID.After(q.currentBatch.builder.Count())

@@ -1,0 +1,139 @@
+package produce
+
+import (
+	"context"
+	"log/slog"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
+)
+
+func liveHeap() int {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc)
+}
+
+// newRefusingCluster returns a cluster whose partitions accept no records.
+func newRefusingCluster() *fakeCluster {
+	f := newFakeCluster()
+	f.injectFault = func(context.Context, int) injectedProduceResult {
+		return injectedProduceResult{code: partition.NotLeader}
+	}
+	return f
+}
+
+// newAdapter returns a receiver with a closure, like the one that package samsa allocates per record.
+func newAdapter(ctx context.Context, p *Producer) Receiver {
+	return ReceiverFunc(func(RecordMetadata, error) {
+		runtime.KeepAlive(ctx)
+		runtime.KeepAlive(p)
+	})
+}
+
+func TestFullBufferOfSmallRecordsStaysNearBufferBytes(t *testing.T) {
+	const bufferBytes = 8 << 20
+	send := func(ctx context.Context, p *Producer) { p.Send(ctx, newRecord("a"), newAdapter(ctx, p)) }
+	for name, tc := range map[string]struct {
+		batchBytes int
+		send       func(context.Context, *Producer)
+	}{
+		"Send":               {send: send},
+		"a batch per record": {batchBytes: 1, send: send},
+		"a context per record": {send: func(ctx context.Context, p *Producer) {
+			ctx, cancel := context.WithTimeout(ctx, time.Hour)
+			p.Send(ctx, newRecord("a"), ReceiverFunc(func(RecordMetadata, error) { cancel() }))
+		}},
+		"rejected records in between": {send: func(ctx context.Context, p *Producer) {
+			send(ctx, p)
+			ctx, cancel := context.WithCancel(context.Background())
+			cancel()
+			send(ctx, p)
+		}},
+		"SendMany": {send: func(ctx context.Context, p *Producer) {
+			p.SendMany(ctx, []Record{*newRecord("a")}, func(int, int, RecordMetadata, error) {})
+		}},
+		"SendTogether": {send: func(ctx context.Context, p *Producer) {
+			_ = p.SendTogether(ctx, []Record{*newRecord("a")}, newAdapter(ctx, p))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cfg := Config{BufferBytes: bufferBytes, BatchBytes: tc.batchBytes, Logger: slog.New(slog.DiscardHandler)}
+				p, err := New(cfg, newRefusingCluster())
+				require.NoError(t, err)
+				before := liveHeap()
+				ctx, cancel := context.WithCancel(t.Context())
+				go func() {
+					for ctx.Err() == nil {
+						tc.send(ctx, p)
+					}
+				}()
+				time.Sleep(5 * time.Second)
+				synctest.Wait()
+				grown := liveHeap() - before
+				cancel()
+				require.NoError(t, p.Close(t.Context()))
+				synctest.Wait()
+
+				t.Logf("%.2f times BufferBytes", float64(grown)/bufferBytes)
+				require.Less(t, grown, bufferBytes*3/2)
+				require.Equal(t, bufferBytes, p.memoryBudget.unusedCapacity())
+			})
+		})
+	}
+}
+
+func TestOverheadKeepsNoRecordOutOfTheBuffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const bufferBytes = 4000
+		f := newFakeCluster()
+		f.delay = time.Second
+		p := startProducer(t, Config{BufferBytes: bufferBytes, BatchBytes: 100}, f)
+		var results resultRecorder
+		largest := newRecord("")
+		largest.Value = make([]byte, bufferBytes-recordSize(largest))
+		together := make([]Record, bufferBytes/recordSize(newRecord("a")))
+		for i := range together {
+			together[i] = *newRecord("a")
+		}
+		for range 2 {
+			p.Send(t.Context(), largest, results.callbackFor("largest"))
+			require.NoError(t, p.SendTogether(t.Context(), together, results.callbackFor("together")))
+		}
+		require.NoError(t, p.Flush(t.Context()))
+		require.Len(t, results.results(), 4)
+		for _, r := range results.results() {
+			require.NoError(t, r.err)
+		}
+	})
+}
+
+// The records whose overhead fills the buffer may be queued behind the callback.
+func TestOverheadDoesNotDeadlockACallback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := new(budgetAccount)
+		b := newMemoryBudget(1000)
+		require.NoError(t, b.reserve(t.Context(), nil, a, 400))
+		require.Equal(t, 600, b.chargeOverhead(5000))
+		b.runCallbacks(1, func() { require.NoError(t, b.reserve(t.Context(), nil, a, 600)) })
+		require.Zero(t, b.chargeOverhead(1))
+	})
+}
+
+func TestBatchPoolCountsEntriesAndContexts(t *testing.T) {
+	for _, b := range []*batch{
+		{callbackEntries: make([]callbackEntry, 0, 100)},
+		{recordContexts: make([]recordContext, 0, 100)},
+	} {
+		var s batchPool
+		s.put(b, 1000)
+		require.Empty(t, s.batches)
+	}
+}
