@@ -70,6 +70,12 @@ func (s *Server) filterMetadataSync(a *authorizer, req protocol.SyncRequest, res
 	return resp, a.denialData()
 }
 
+// hidesAll reports whether the ACLs would remove every resource of a type from a listing, which then need
+// not be made.
+func (a *authorizer) hidesAll(t acl.ResourceType) bool {
+	return !a.aclsStale && !a.acls.AllowsAny(a.caller, acl.Describe, t)
+}
+
 // filterGroupList lists all groups for a client that may describe the cluster, as Kafka does.
 func filterGroupList(a *authorizer, _ group.ListRequest, resp group.ListResponse, _ [][]byte) (group.ListResponse, [][]byte) {
 	if a.hides(clusterResource) {

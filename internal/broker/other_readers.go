@@ -13,17 +13,36 @@ import (
 // A client may free the ID of a job that a group has discarded only if no other group reads the job's topic. The
 // broker decides that with its own permissions, and reveals no more than the client needs for it.
 
-// otherReadersTimeout limits how long a request waits for the controller and the other coordinators.
+// otherReadersTimeout limits how long a request waits for its turn, and then for the controller and the
+// other coordinators.
 const otherReadersTimeout = 10 * time.Second
 
-// handleOtherReaders returns only a code for a failure, because the text may name a hidden group.
-func (s *Server) handleOtherReaders(ctx context.Context, req protocol.OtherReadersRequest) protocol.OtherReadersResponse {
-	if !s.cfg.Groups.IsCoordinatorFor(req.Group) { // a broker that only votes lacks the application's Config.Authorize
+// A readerSearch serves a broker's requests one at a time, because each describes all groups of the cluster.
+type readerSearch struct {
+	groups *Coordinators
+	turn   chan struct{} // full during a search
+}
+
+func newReaderSearch(groups *Coordinators) *readerSearch {
+	return &readerSearch{groups: groups, turn: make(chan struct{}, 1)}
+}
+
+// handle returns only a code for a failure, because the text may name a hidden group.
+func (s *readerSearch) handle(ctx context.Context, req protocol.OtherReadersRequest) protocol.OtherReadersResponse {
+	if !s.groups.IsCoordinatorFor(req.Group) { // a broker that only votes lacks the application's Config.Authorize
 		return protocol.OtherReadersResponse{Code: partition.NotCoordinator}
+	}
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-time.After(otherReadersTimeout):
+		return protocol.OtherReadersResponse{Code: partition.NotAvailable}
+	case <-ctx.Done():
+		return protocol.OtherReadersResponse{Code: partition.NotAvailable}
 	}
 	ctx, cancel := context.WithTimeout(ctx, otherReadersTimeout)
 	defer cancel()
-	readers, err := s.cfg.Groups.peers.ListOtherReaders(ctx, req)
+	readers, err := s.groups.peers.ListOtherReaders(ctx, req)
 	switch {
 	case errors.Is(err, partition.ReplicaDamaged):
 		return protocol.OtherReadersResponse{Code: partition.ReplicaDamaged}
@@ -35,13 +54,31 @@ func (s *Server) handleOtherReaders(ctx context.Context, req protocol.OtherReade
 
 // authorizeOtherReaders requires that the client knows the group already, or else it could test whether a guessed
 // name is that of a topic's reader. A client that drops dead letters knows it from their topic, and needs no
-// permission on the group. [filterOtherReaders] checks the topics.
+// permission on the group.
+//
+// A search also needs one permitted topic. [filterOtherReaders] removes the results for the others.
 func authorizeOtherReaders(_ context.Context, a *authorizer, req protocol.OtherReadersRequest) authorizationDecision[protocol.OtherReadersResponse] {
-	if mayDropDeadLetters(*a, req.Group) {
-		return authorizationDecision[protocol.OtherReadersResponse]{allowed: true}
+	var rejection protocol.OtherReadersResponse
+	if !mayDropDeadLetters(*a, req.Group) {
+		rejection.Code, _ = a.checkPermission(opDescribe, "", req.Group)
 	}
-	code, _ := a.checkPermission(opDescribe, "", req.Group)
-	return allowOrReject(code, protocol.OtherReadersResponse{Code: code})
+	if rejection.Code != partition.OK {
+		return authorizationDecision[protocol.OtherReadersResponse]{rejection: rejection}
+	}
+	for _, topic := range req.Topics {
+		code := checkFreeJobIDs(*a, topic)
+		if code == partition.OK {
+			return authorizationDecision[protocol.OtherReadersResponse]{allowed: true}
+		}
+		rejection.Readers = append(rejection.Readers, protocol.OtherReader{Code: code})
+	}
+	return authorizationDecision[protocol.OtherReadersResponse]{rejection: rejection}
+}
+
+// checkFreeJobIDs takes a copy of the authorizer, because the client would apply its denial to the whole request.
+func checkFreeJobIDs(a authorizer, topic string) partition.Code {
+	code, _ := a.checkPermission(opWrite, topics.JobCommandTopic(topic), "")
+	return code
 }
 
 // mayDropDeadLetters takes a copy of the authorizer, because its denial would reveal that the topic exists.
@@ -59,7 +96,7 @@ func mayDropDeadLetters(a authorizer, group string) bool {
 func filterOtherReaders(a *authorizer, req protocol.OtherReadersRequest, resp protocol.OtherReadersResponse, _ [][]byte) (protocol.OtherReadersResponse, [][]byte) {
 	for i := range resp.Readers {
 		reader, topic := &resp.Readers[i], req.Topics[i]
-		if code, _ := a.checkPermission(opWrite, topics.JobCommandTopic(topic), ""); code != partition.OK {
+		if code := checkFreeJobIDs(*a, topic); code != partition.OK {
 			*reader = protocol.OtherReader{Code: code}
 		}
 		if !reader.Found {

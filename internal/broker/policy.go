@@ -200,9 +200,12 @@ func authorizeDescribeGroup(_ context.Context, a *authorizer, req group.Describe
 	return allowOrReject(code, group.DescribeResponse{Code: code})
 }
 
-// authorizeListGroups leaves the ACLs to [filterGroupList].
+// authorizeListGroups leaves the ACLs to [filterGroupList], unless they hide all groups.
 func authorizeListGroups(_ context.Context, a *authorizer, _ group.ListRequest) authorizationDecision[group.ListResponse] {
 	code, _ := a.checkCallback(opDescribe, "", "")
+	if code == partition.OK && a.hides(clusterResource) && a.hidesAll(acl.Group) {
+		return authorizationDecision[group.ListResponse]{} // an empty list
+	}
 	return allowOrReject(code, group.ListResponse{Code: code})
 }
 

@@ -42,7 +42,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.FetchOffsets, authorizeFetchOffsets, groups.Fetch).withResponseFilter(filterOffsets).withSecondCheck(),
 		newRoute(protocol.DescribeGroup, authorizeDescribeGroup, groups.Describe).withResponseFilter(filterGroup).withSecondCheck(),
 		newRoute(protocol.ListGroups, authorizeListGroups, groups.List).withResponseFilter(filterGroupList),
-		newRoute(protocol.FindOtherReaders, authorizeOtherReaders, s.handleOtherReaders).withResponseFilter(filterOtherReaders).withSecondCheck(),
+		newRoute(protocol.FindOtherReaders, authorizeOtherReaders, newReaderSearch(groups).handle).withResponseFilter(filterOtherReaders).withSecondCheck(),
 
 		newRoute(protocol.CreateTopic, authorizeCreateTopic, s.handleCreateTopic),
 		newRoute(protocol.CreateTopicWithKeyHash, authorizeCreateTopic, s.handleCreateTopic),

@@ -89,6 +89,9 @@ func authorizeListTransactions(ctx context.Context, a *authorizer, req txn.ListR
 	if code == partition.OK && req.Name != "" {
 		code, _ = a.checkACL(acl.Describe, transactionResource(req.Name))
 	}
+	if code == partition.OK && a.hidesAll(acl.TransactionalID) {
+		return authorizationDecision[txn.ListResponse]{} // an empty list
+	}
 	if code == partition.OK {
 		code = a.checkIDOwner(ctx, req.Name, opDescribe)
 	}

@@ -5,15 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
@@ -80,6 +83,78 @@ func TestOtherReadersAreUnknownWhileACoordinatorIsUnavailable(t *testing.T) {
 			f.Resume(id)
 			require.ErrorIs(t, err, context.DeadlineExceeded, "broker %d", id)
 		}
+	})
+}
+
+// newSlowFixture returns a cluster in which a request takes time only if it makes a broker call another.
+func newSlowFixture(t *testing.T) *fixture {
+	f := newFixture(t, samsatest.Config{Brokers: 3})
+	addReader(t, f.root, "payroll", "rides")
+	for _, from := range f.Brokers() {
+		for _, to := range f.Brokers() {
+			if from != to {
+				f.Delay(from, to, time.Millisecond)
+			}
+		}
+	}
+	return f
+}
+
+func timeOf(fn func()) time.Duration {
+	time.Sleep(time.Second) // for the metadata to arrive
+	began := time.Now()
+	fn()
+	return time.Since(began)
+}
+
+func TestOtherReadersAreNotSearchedWithoutAPermittedTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSlowFixture(t)
+		f.grant(onGroup(samsa.ACLRead, "mail"), onTopic(samsa.ACLRead, "rides"))
+		require.Zero(t, timeOf(func() { requireOtherReader(t, f.alice, "rides", deniedTopic) }))
+		require.Zero(t, timeOf(func() {
+			_, err := findOtherReaders(t, f.alice)
+			require.NoError(t, err)
+		}))
+	})
+}
+
+func TestSearchesForOtherReadersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSlowFixture(t)
+		f.grant(onGroup(samsa.ACLRead, "mail"))
+		f.allowFreeingIDs("rides")
+		search := func() {
+			readers, err := findOtherReaders(t, f.alice, "rides")
+			assert.NoError(t, err)
+			assert.Equal(t, []protocol.OtherReader{hiddenReader}, readers)
+		}
+		one := timeOf(search)
+		ten := timeOf(func() {
+			var searches sync.WaitGroup
+			for range 10 {
+				searches.Go(search)
+			}
+			searches.Wait()
+		})
+		require.Greater(t, ten, 5*one)
+	})
+}
+
+func TestListingsThatTheACLsWouldEmptyAreNotMade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSlowFixture(t)
+		router := unexported.Router(f.alice)
+		assert.Zero(t, timeOf(func() {
+			names, err := router.GroupNamesIn(f.ctx, []partition.PartitionID{0})
+			require.NoError(t, err)
+			require.Empty(t, names)
+		}))
+		assert.Zero(t, timeOf(func() {
+			infos, err := router.TransactionsIn(f.ctx, txn.ListRequest{})
+			require.NoError(t, err)
+			require.Empty(t, infos)
+		}))
 	})
 }
 
