@@ -25,8 +25,9 @@ func (c *conn) handleAlterPartitionAssignments(ctx context.Context, req *kmsg.Al
 	needed := onCluster(acl.Alter)
 	if c.checkACL(needed) != 0 {
 		resp.ErrorCode, resp.ErrorMessage = c.deny(needed) // each partition repeats it, as in Kafka
+	} else {
+		c.listener.refreshMetadata(ctx)
 	}
-	c.listener.refreshMetadata(ctx)
 	for _, reqTopic := range req.Topics {
 		t, code := c.operableTopic(ctx, reqTopic.Topic)
 		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(reqPart kmsg.AlterPartitionAssignmentsRequestTopicPartition) int32 { return reqPart.Partition })

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
@@ -19,7 +20,10 @@ func (c *conn) handleCreatePartitions(ctx context.Context, req *kmsg.CreateParti
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
 	resp := kmsg.NewPtrCreatePartitionsResponse()
-	c.listener.refreshMetadata(ctx)
+	mayAlter := func(t kmsg.CreatePartitionsRequestTopic) bool { return c.aclAllows(onTopic(acl.Alter, t.Topic)) }
+	if slices.ContainsFunc(req.Topics, mayAlter) {
+		c.listener.refreshMetadata(ctx)
+	}
 	reqTopics := highestCounts(req.Topics)
 	resp.Topics = make([]kmsg.CreatePartitionsResponseTopic, len(reqTopics))
 	forEachParallel(len(reqTopics), func(i int) {

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/acl"
@@ -23,8 +24,10 @@ import (
 func (c *conn) handleCreateTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
-	c.listener.refreshMetadata(ctx)
-	taken := indexTopicNames(c.listener.router.View.Topics())
+	taken := sync.OnceValue(func() topicNames { // only a permitted topic needs them
+		c.listener.refreshMetadata(ctx)
+		return indexTopicNames(c.listener.router.View.Topics())
+	})
 	reqTopics, repeated := withoutRepeats(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic })
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.Topics = make([]kmsg.CreateTopicsResponseTopic, len(reqTopics))
@@ -39,7 +42,7 @@ func (c *conn) handleCreateTopics(ctx context.Context, req *kmsg.CreateTopicsReq
 			code, text = repeatedTopicError(reqTopic.Topic)
 		} else if !c.mayCreateTopic(reqTopic.Topic) {
 			code, text = c.deny(onTopic(acl.Create, reqTopic.Topic))
-		} else if code, text = taken.checkNew(reqTopic.Topic); code == 0 {
+		} else if code, text = taken().checkNew(reqTopic.Topic); code == 0 {
 			t, code, text = c.createTopic(ctx, reqTopic, req.ValidateOnly)
 		}
 		switch respTopic.ErrorCode, respTopic.ErrorMessage = code, text; {

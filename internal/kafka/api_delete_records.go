@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/acl"
@@ -19,7 +20,10 @@ import (
 func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
-	c.listener.refreshMetadata(ctx) // the cleanup policy may just have been changed through another listener
+	mayDelete := func(t kmsg.DeleteRecordsRequestTopic) bool { return c.aclAllows(onTopic(acl.Delete, t.Topic)) }
+	if slices.ContainsFunc(req.Topics, mayDelete) {
+		c.listener.refreshMetadata(ctx) // the cleanup policy may just have been changed through another listener
+	}
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
 	for i := range req.Topics {

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
@@ -35,7 +36,12 @@ func (c *conn) handleDeleteTopics(ctx context.Context, req *kmsg.DeleteTopicsReq
 		}
 	}
 
-	c.listener.refreshMetadata(ctx)
+	mayNeedLookup := func(ref topicRef) bool { // even a denial depends on whether a visible topic exists
+		return ref.byID || c.aclAllows(onTopic(acl.Describe, ref.name))
+	}
+	if c.aclAllows(onCluster(acl.Delete)) || slices.ContainsFunc(refs, mayNeedLookup) {
+		c.listener.refreshMetadata(ctx)
+	}
 	var found []partition.Topic
 	for _, ref := range distinctBy(refs, func(ref topicRef) topicRef { return ref }) {
 		if t, result := c.topicToDelete(ref); result.ErrorCode == 0 {

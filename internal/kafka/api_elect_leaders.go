@@ -33,7 +33,9 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 	if resp.ErrorCode = c.checkACL(needed); resp.ErrorCode == 0 && req.ElectionType != electPreferred && req.ElectionType != electUnclean {
 		resp.ErrorCode = errcode.InvalidRequest // each partition repeats it, as in Kafka
 	}
-	c.listener.refreshMetadata(ctx)
+	if resp.ErrorCode == 0 {
+		c.listener.refreshMetadata(ctx)
+	}
 	all := req.Topics == nil && resp.ErrorCode == 0
 	if all {
 		if req.Topics = c.partitionsWithOperatePermission(); len(req.Topics) == 0 && !c.isAuthorized(samsa.OpOperate, "", "") {

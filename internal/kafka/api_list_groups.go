@@ -28,12 +28,16 @@ func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest
 		resp.ErrorCode = errcode.ClusterAuthorizationFailed
 		return resp
 	}
+	seesAll := c.aclAllows(onCluster(acl.Describe))
+	if !seesAll && c.aclHidesAll(acl.Group) {
+		return resp
+	}
 	names, err := c.listener.coordinatedGroups(ctx)
 	if err != nil {
 		resp.ErrorCode = errcode.CoordinatorNotAvailable
 		return resp
 	}
-	if !c.aclAllows(onCluster(acl.Describe)) {
+	if !seesAll {
 		names = slices.DeleteFunc(names, func(name string) bool { return !c.aclAllows(onGroup(acl.Describe, name)) })
 	}
 	summaries, errs := make([]groups.Summary, len(names)), make([]error, len(names))

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/txn"
@@ -31,6 +32,9 @@ func (c *conn) handleListTransactions(ctx context.Context, req *kmsg.ListTransac
 	matches, ok := newTransactionFilter(req)
 	if !ok {
 		resp.ErrorCode = errcode.InvalidRegularExpression
+		return resp
+	}
+	if c.aclHidesAll(acl.TransactionalID) {
 		return resp
 	}
 	all, err := c.listener.coordinatedTransactions(ctx)

@@ -89,6 +89,12 @@ func (c *conn) aclAllows(p permission) bool {
 	return c.policy.Allows(c.caller, p.op, p.resource) && cluster.CheckDeliveryTarget(c.policy, c.caller, p.op, p.resource) == nil
 }
 
+// aclHidesAll reports whether the ACLs would remove every resource of a type from a listing, which then need
+// not be made.
+func (c *conn) aclHidesAll(t acl.ResourceType) bool {
+	return !c.policy.AllowsAny(c.caller, acl.Describe, t)
+}
+
 // aclError names p, or a permission that p presupposes, if the ACLs do not grant it.
 func (c *conn) aclError(p permission) error {
 	return cmp.Or(cluster.CheckDeliveryTarget(c.policy, c.caller, p.op, p.resource), c.policy.Check(c.caller, p.op, p.resource))

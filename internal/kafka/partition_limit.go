@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/partition"
@@ -16,6 +17,11 @@ type partitionForecast struct {
 	brokers     []partition.Broker
 	limits      []int64 // by index in brokers; 0 if unknown
 	dataBrokers []partition.BrokerID
+}
+
+// partitionForecastOnDemand spares the brokers a request for their status if no topic is permitted and valid.
+func (l *Listener) partitionForecastOnDemand(ctx context.Context) func() *partitionForecast {
+	return sync.OnceValue(func() *partitionForecast { return l.newPartitionForecast(ctx) })
 }
 
 func (l *Listener) newPartitionForecast(ctx context.Context) *partitionForecast {
@@ -58,12 +64,12 @@ func (f *partitionForecast) add(topic string, partitions, replicas int) (int16, 
 
 // forecastCreateTopics replaces the results of the valid topics that would exceed a limit.
 func (l *Listener) forecastCreateTopics(ctx context.Context, results []kmsg.CreateTopicsResponseTopic) {
-	f := l.newPartitionForecast(ctx)
+	forecast := l.partitionForecastOnDemand(ctx)
 	for i, t := range results {
 		if t.ErrorCode != 0 {
 			continue
 		}
-		if code, text := f.add(t.Topic, int(t.NumPartitions), int(t.ReplicationFactor)); code != 0 {
+		if code, text := forecast().add(t.Topic, int(t.NumPartitions), int(t.ReplicationFactor)); code != 0 {
 			results[i] = kmsg.NewCreateTopicsResponseTopic()
 			results[i].Topic, results[i].ErrorCode, results[i].ErrorMessage = t.Topic, code, text
 		}
@@ -72,10 +78,10 @@ func (l *Listener) forecastCreateTopics(ctx context.Context, results []kmsg.Crea
 
 // forecastCreatePartitions is like forecastCreateTopics. results has an entry for each of requested.
 func (l *Listener) forecastCreatePartitions(ctx context.Context, requested []kmsg.CreatePartitionsRequestTopic, results []kmsg.CreatePartitionsResponseTopic) {
-	f := l.newPartitionForecast(ctx)
+	forecast := l.partitionForecastOnDemand(ctx)
 	for i, r := range requested {
 		if t, ok := l.router.View.Topic(r.Topic); ok && results[i].ErrorCode == 0 {
-			results[i].ErrorCode, results[i].ErrorMessage = f.add(r.Topic, int(r.Count)-len(t.Partitions), t.Config.Replicas)
+			results[i].ErrorCode, results[i].ErrorMessage = forecast().add(r.Topic, int(r.Count)-len(t.Partitions), t.Config.Replicas)
 		}
 	}
 }

@@ -104,8 +104,10 @@ func (c *conn) applyConfigChanges(ctx context.Context, changes []configChange, v
 		}
 	}
 	sequences := slices.Collect(maps.Values(byResource))
-	if validateOnly || c.listener.router.MetadataLevel() < partition.LevelOfKafkaConfigs {
-		c.listener.refreshMetadata(ctx) // otherwise the controller checks that the metadata is current
+	controllerChecksMetadata := !validateOnly && c.listener.router.MetadataLevel() >= partition.LevelOfKafkaConfigs
+	mayAlter := func(change configChange) bool { return c.aclAllows(change.permission(acl.AlterConfigs)) }
+	if !controllerChecksMetadata && slices.ContainsFunc(changes, mayAlter) {
+		c.listener.refreshMetadata(ctx)
 	}
 	forEachParallel(len(sequences), func(i int) {
 		for _, change := range sequences[i] {
