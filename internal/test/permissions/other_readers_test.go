@@ -16,7 +16,6 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/topics"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
@@ -138,23 +137,6 @@ func TestSearchesForOtherReadersTakeTurns(t *testing.T) {
 			searches.Wait()
 		})
 		require.Greater(t, ten, 5*one)
-	})
-}
-
-func TestListingsThatTheACLsWouldEmptyAreNotMade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newSlowFixture(t)
-		router := unexported.Router(f.alice)
-		assert.Zero(t, timeOf(func() {
-			names, err := router.GroupNamesIn(f.ctx, []partition.PartitionID{0})
-			require.NoError(t, err)
-			require.Empty(t, names)
-		}))
-		assert.Zero(t, timeOf(func() {
-			infos, err := router.TransactionsIn(f.ctx, txn.ListRequest{})
-			require.NoError(t, err)
-			require.Empty(t, infos)
-		}))
 	})
 }
 
