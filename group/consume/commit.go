@@ -85,7 +85,7 @@ func (c *Consumer) markRecordsProcessed(recs []Record) ([]pendingCommit, error) 
 	}
 	for i, pc := range commits {
 		if p := pc.partition; !p.mayCommit(firsts[i], pc.position) {
-			return nil, &Error{p.name, fmt.Errorf("%w: the record at offset %d has not been read since the partition was assigned", ErrNotAssigned, pc.position.offset-1)}
+			return nil, &Error{p.name, fmt.Errorf("%w: the record at offset %d has not been read since the partition was assigned, or since a Seek", ErrNotAssigned, pc.position.offset-1)}
 		}
 	}
 	for i, pc := range commits {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -13,18 +14,24 @@ import (
 const maxHistoryRanges = 256
 
 // A deliveryHistory has the offsets of a partition that were delivered before its last reset, also
-// under earlier assignments. Its ranges are sorted, and neither overlap nor touch.
-type deliveryHistory []offsetRange
+// under earlier assignments.
+type deliveryHistory struct {
+	ranges     []offsetRange // sorted; they neither overlap nor touch
+	validEpoch log.Epoch     // the latest leader epoch in which the log is known to have had those records
+}
 
 // An offsetRange has the offsets from start up to, not including, end.
 type offsetRange struct{ start, end log.Offset }
 
-func (h *deliveryHistory) add(added offsetRange) {
+func (h *deliveryHistory) add(added offsetRange, validEpoch log.Epoch) {
 	if added.start >= added.end {
 		return
 	}
-	var below, above deliveryHistory
-	for _, r := range *h {
+	if len(h.ranges) == 0 || validEpoch < h.validEpoch {
+		h.validEpoch = validEpoch
+	}
+	var below, above []offsetRange
+	for _, r := range h.ranges {
 		switch {
 		case r.end < added.start:
 			below = append(below, r)
@@ -34,32 +41,38 @@ func (h *deliveryHistory) add(added offsetRange) {
 			added = offsetRange{min(r.start, added.start), max(r.end, added.end)}
 		}
 	}
-	all := slices.Concat(below, deliveryHistory{added}, above)
-	*h = all[max(len(all)-maxHistoryRanges, 0):]
+	all := slices.Concat(below, []offsetRange{added}, above)
+	h.ranges = all[max(len(all)-maxHistoryRanges, 0):]
 }
 
 func (h *deliveryHistory) contains(offset log.Offset) bool {
-	return slices.ContainsFunc(*h, func(r offsetRange) bool { return r.start <= offset && offset < r.end })
+	return slices.ContainsFunc(h.ranges, func(r offsetRange) bool { return r.start <= offset && offset < r.end })
 }
 
-// truncate forgets the offsets from end on, which the log has lost and may give to other records.
-func (h *deliveryHistory) truncate(end log.Offset) {
-	*h = slices.DeleteFunc(*h, func(r offsetRange) bool { return r.start >= end })
-	for i, r := range *h {
-		(*h)[i].end = min(r.end, end)
+// validateHistory is called before a fetch from l. It drops p's history if an election has since lost
+// records, because other records may now have their offsets. The caller must hold mu.
+func (c *Consumer) validateHistory(p *partitionState, l Leader) {
+	h := &p.history
+	if len(h.ranges) == 0 || h.validEpoch >= l.Epoch {
+		return
 	}
+	v, ok := c.cluster.(optional.PositionValidator)
+	if ok && v.LossyEpoch(p.id) > max(h.validEpoch, 0) {
+		h.ranges = nil
+	}
+	h.validEpoch = l.Epoch
 }
 
 // recordDeliveries adds the offsets that were delivered since the last reset to p's history.
 func (p *partitionState) recordDeliveries() {
-	p.history.add(offsetRange{p.progress.startOffset, p.progress.maxDeliveredOffset})
+	p.history.add(offsetRange{p.progress.startOffset, p.progress.maxDeliveredOffset}, p.validEpoch)
 }
 
 // keepHistory keeps the history of a partition that is being removed, in case the group assigns it
 // again. The caller must hold mu.
 func (c *Consumer) keepHistory(p *partitionState) {
 	p.recordDeliveries()
-	if c.membership.session == nil || len(p.history) == 0 {
+	if c.membership.session == nil || len(p.history.ranges) == 0 {
 		return
 	}
 	if c.unassignedHistories == nil {

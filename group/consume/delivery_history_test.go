@@ -11,18 +11,17 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func TestDeliveryHistoryMergesAndTruncatesRanges(t *testing.T) {
+func TestDeliveryHistoryMergesRanges(t *testing.T) {
 	var h deliveryHistory
 	for _, r := range []offsetRange{{20, 25}, {1, 3}, {8, 8}, {10, 12}, {9, 10}, {12, 14}, {30, 31}, {21, 22}, {4, 5}} {
-		h.add(r)
+		h.add(r, 3)
 	}
-	require.Equal(t, deliveryHistory{{1, 3}, {4, 5}, {9, 14}, {20, 25}, {30, 31}}, h)
-	h.add(offsetRange{2, 10})
-	h.truncate(30)
-	require.Equal(t, deliveryHistory{{1, 14}, {20, 25}}, h)
-	h.truncate(22)
-	require.Equal(t, deliveryHistory{{1, 14}, {20, 22}}, h)
-	for offset, want := range map[log.Offset]bool{19: false, 20: true, 21: true, 22: false} {
+	require.Equal(t, deliveryHistory{[]offsetRange{{1, 3}, {4, 5}, {9, 14}, {20, 25}, {30, 31}}, 3}, h)
+	h.add(offsetRange{2, 10}, 2)
+	h.add(offsetRange{30, 31}, 4)
+	h.add(offsetRange{40, 40}, 1)
+	require.Equal(t, deliveryHistory{[]offsetRange{{1, 14}, {20, 25}, {30, 31}}, 2}, h)
+	for offset, want := range map[log.Offset]bool{19: false, 20: true, 24: true, 25: false} {
 		require.Equal(t, want, h.contains(offset), offset)
 	}
 }
@@ -30,10 +29,33 @@ func TestDeliveryHistoryMergesAndTruncatesRanges(t *testing.T) {
 func TestDeliveryHistoryDropsItsLowestRanges(t *testing.T) {
 	var h deliveryHistory
 	for i := range log.Offset(maxHistoryRanges + 1) {
-		h.add(offsetRange{2 * i, 2*i + 1})
+		h.add(offsetRange{2 * i, 2*i + 1}, 0)
 	}
-	require.Len(t, h, maxHistoryRanges)
-	require.Equal(t, offsetRange{2, 3}, h[0])
+	require.Len(t, h.ranges, maxHistoryRanges)
+	require.Equal(t, offsetRange{2, 3}, h.ranges[0])
+}
+
+func TestDeliveryHistoryOutlastsOnlyElectionsWithoutLoss(t *testing.T) {
+	for name, tt := range map[string]struct {
+		validEpoch, lossyEpoch log.Epoch
+		kept                   bool
+	}{
+		"no loss":                 {validEpoch: 2, kept: true},
+		"no loss, unknown epoch":  {validEpoch: log.NoEpoch, kept: true},
+		"loss before the records": {validEpoch: 2, lossyEpoch: 2, kept: true},
+		"loss after them":         {validEpoch: 2, lossyEpoch: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := truncatedCluster{fakeCluster: newFakeCluster(), lossyEpoch: tt.lossyEpoch}
+				c := newUnstartedConsumer(t, manualCommitConfig(), cluster, 1)
+				p := c.partitions[0]
+				p.history.add(offsetRange{5, 10}, tt.validEpoch)
+				c.validateHistory(p, Leader{Broker: 1, Epoch: 3})
+				require.Equal(t, tt.kept, p.history.contains(9))
+			})
+		})
+	}
 }
 
 func recordsAt(offsets ...log.Offset) (recs []Record) {
@@ -126,12 +148,13 @@ func TestAssignmentDropsHistoriesOfDeletedTopics(t *testing.T) {
 		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		deleted := partition.ID{Topic: partition.UUID{0xff}}
+		history := deliveryHistory{ranges: []offsetRange{{0, 1}}}
 		c.mu.Lock()
-		c.unassignedHistories = map[partition.ID]deliveryHistory{deleted: {{0, 1}}, testPartitionID(1): {{0, 1}}}
+		c.unassignedHistories = map[partition.ID]deliveryHistory{deleted: history, testPartitionID(1): history}
 		c.mu.Unlock()
 		readRecords(t, t.Context(), c, 1)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		require.Equal(t, map[partition.ID]deliveryHistory{testPartitionID(1): {{0, 1}}}, c.unassignedHistories)
+		require.Equal(t, map[partition.ID]deliveryHistory{testPartitionID(1): history}, c.unassignedHistories)
 	})
 }

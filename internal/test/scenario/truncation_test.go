@@ -106,6 +106,31 @@ func (f truncatedTopic) handle(d time.Duration, failing ...string) (values []str
 	return values
 }
 
+func TestCommitRejectsBatchFromBeforeALossAndASeek(t *testing.T) {
+	runWithTruncatedTopic(t, "repair", samsa.Synced, func(f truncatedTopic) {
+		c := f.newConsumer(true)
+		defer c.Close()
+		var batch []samsa.Record
+		pollUntil := func(n int) {
+			for len(batch) < n {
+				recs, err := c.Poll(f.Context(), 1)
+				require.NoError(f, err)
+				batch = append(batch, recs...)
+			}
+		}
+		f.send("old", 10)
+		pollUntil(10)
+		require.NoError(f, c.Seek(samsa.TopicPartition{Topic: "t"}, 0))
+		c.Pause(samsa.TopicPartition{Topic: "t"})
+		f.repair()
+		f.send("new", 20)
+		c.Resume(samsa.TopicPartition{Topic: "t"})
+		require.NoError(f, c.Seek(samsa.TopicPartition{Topic: "t"}, 0))
+		pollUntil(13)
+		require.ErrorIs(f, c.Commit(f.Context(), batch...), samsa.ErrNotAssigned)
+	})
+}
+
 func TestGroupReadsNewRecordsAtTruncatedOffsets(t *testing.T) {
 	for _, n := range []int{2, 5, 20} { // the log ends before, at and after the commit
 		run := func(name string, test func(truncatedTopic)) {
