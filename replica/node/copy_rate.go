@@ -21,7 +21,7 @@ type copyLimiter struct {
 
 // isInitialCopy reports whether the copy rate applies to the replica. The caller must own it.
 func (r *Replica) isInitialCopy() bool {
-	return r.Follower != nil && insync.IsInitialCopy(r.State, r.env.self)
+	return r.Follower != nil && insync.IsInitialCopy(r.Topic.Name, r.State, r.env.self)
 }
 
 // nextThrottledFetch fills in the replica's part of a fetch, within the copy rate. An ack request
@@ -56,7 +56,7 @@ func (r *Replica) chargeCopiedBytes(now time.Time, size int, epoch log.Epoch, re
 // reportAppendedBytes adds the leader's running total to its response, if the follower is subject
 // to the copy rate. The caller must own the replica.
 func (r *Replica) reportAppendedBytes(follower partition.BrokerID, resp *replica.FetchAnswer) {
-	if r.Leader != nil && insync.IsInitialCopy(r.State, follower) {
+	if r.Leader != nil && insync.IsInitialCopy(r.Topic.Name, r.State, follower) {
 		resp.AppendedBytes = r.appendedBytes
 	}
 }

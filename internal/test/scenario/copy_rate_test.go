@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -91,5 +92,28 @@ func TestCopyRateDoesNotSlowReplicaAfterRestart(t *testing.T) {
 		s.awaitReady(2, 4)
 		require.Less(t, time.Since(began), 5*time.Second)
 		require.Equal(t, brokerIDs(1, 2, 3), s.isr())
+	})
+}
+
+func TestCopyRateDoesNotSlowMissingReplicasOfTheOffsets(t *testing.T) {
+	withBacklogToCopy(t, func(t *testing.T, s *statefulSet) {
+		s.stop(3, time.Minute)
+		s.stop(4, time.Minute)
+		position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: ordersTopic}, Offset: 1}
+		for i := range 100 {
+			require.NoError(t, s.client.Group(fmt.Sprint("group-", i)).Commit(t.Context(), position))
+		}
+		for _, leader := range brokerIDs(1, 2) {
+			s.network.Delay(podAddr(leader), podAddr(4), 100*time.Millisecond)
+			s.network.Bandwidth(podAddr(leader), podAddr(4), 1e6)
+		}
+		s.start(4)
+		require.NoError(t, s.brokers[4].Ready(t.Context()))
+		_, err := s.moveToFourthBroker(10, time.Second)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		require.NoError(t, s.brokers[4].InSync(ctx))
 	})
 }

@@ -107,25 +107,25 @@ func AwaitedPartition(t *partition.Table, self partition.BrokerID) (partition.ID
 }
 
 // IsInitialCopy reports whether a reassignment is adding the broker's replica, which has not joined
-// the ISR yet.
-func IsInitialCopy(s *partition.State, b partition.BrokerID) bool {
+// the ISR yet. The partition does not depend on such a copy, because it keeps all its original replicas
+// meanwhile. That excludes the missing replicas of the offsets topic, which the controller creates with
+// too few while brokers are down, and completes by a reassignment.
+func IsInitialCopy(topic string, s *partition.State, b partition.BrokerID) bool {
+	if topic == topics.Offsets && len(s.ISR) < len(s.Target) {
+		return false
+	}
 	return s.Target != nil && !slices.Contains(s.Origin, b) && !slices.Contains(s.ISR, b) && !slices.Contains(s.ELR, b)
 }
 
 // outOfISR reports whether the broker has a replica that the partition's fault tolerance counts on,
-// and that is not in sync. An initial copy is not such a replica, because the reassignment keeps
-// all the original ones until the copy is complete. The offsets topic is an exception: the controller
-// creates it with too few replicas while brokers are down, and adds the others by a reassignment.
+// and that is not in sync.
 func outOfISR(t *partition.Table, id partition.ID, b partition.BrokerID) bool {
 	s, ok := t.Partition(id)
 	if !ok || !slices.Contains(s.Replicas, b) || slices.Contains(s.ISR, b) {
 		return false
 	}
-	if !IsInitialCopy(s, b) {
-		return true
-	}
 	topic, _ := t.TopicByID(id.Topic)
-	return topic.Config.Name == topics.Offsets && len(s.ISR) < len(s.Target)
+	return !IsInitialCopy(topic.Config.Name, s, b)
 }
 
 // mustCatchUp is like outOfISR, but excludes a partition without a leader. No replica can catch up
