@@ -36,7 +36,7 @@ import (
 var kills = flag.Int("kills", 5, "how many active relays to kill on each database")
 
 func TestOutboxOnDatabase(t *testing.T) {
-	for _, d := range sqltest.Drivers {
+	for _, d := range sqltest.Drivers() {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
 			db := d.Start(t)
@@ -345,7 +345,7 @@ func benchmarkDrain(b *testing.B, f *fixture) {
 
 // BenchmarkOutbox uses records of 100 bytes and a broker on disk. The databases do not sync.
 func BenchmarkOutbox(b *testing.B) {
-	for _, d := range sqltest.Drivers {
+	for _, d := range sqltest.Drivers() {
 		b.Run(d.String(), func(b *testing.B) {
 			f := newFixture(b, d.Start(b).DB, samsatest.Config{Dir: b.TempDir()})
 			rec := samsa.Record{Topic: "orders", Key: []byte("key"), Value: make([]byte, 100)}

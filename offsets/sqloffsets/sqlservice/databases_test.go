@@ -22,7 +22,7 @@ import (
 )
 
 func TestOnDatabase(t *testing.T) {
-	for _, driver := range sqltest.Drivers {
+	for _, driver := range sqltest.Drivers() {
 		t.Run(driver.String(), func(t *testing.T) {
 			t.Parallel()
 			name, db := driver.Database, driver.Start(t)

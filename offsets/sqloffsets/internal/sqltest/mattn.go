@@ -10,7 +10,7 @@ import (
 	_ "github.com/mattn/go-sqlite3"
 )
 
-func init() { Drivers = append(Drivers, Driver{"SQLite", "mattn", sqliteWithMattn}) }
+var cgoDrivers = []Driver{{"SQLite", "mattn", sqliteWithMattn}}
 
 func sqliteWithMattn(t testing.TB) Database {
 	t.Helper()

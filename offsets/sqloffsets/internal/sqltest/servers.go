@@ -43,13 +43,15 @@ type Driver struct {
 
 func (d Driver) String() string { return d.Database + " with " + d.Name }
 
-// Drivers has the two most used drivers of each database, but MariaDB has only one in common use.
+// Drivers returns the two most used drivers of each database, but MariaDB has only one in common use.
 // The build tag libsqlite3 adds the second one of SQLite.
-var Drivers = []Driver{
-	{"SQLite", "modernc", SQLite},
-	{"PostgreSQL", "pgx", Postgres},
-	{"PostgreSQL", "pq", postgresWithPQ},
-	{"MariaDB", "mysql", MariaDB},
+func Drivers() []Driver {
+	return append([]Driver{
+		{"SQLite", "modernc", SQLite},
+		{"PostgreSQL", "pgx", Postgres},
+		{"PostgreSQL", "pq", postgresWithPQ},
+		{"MariaDB", "mysql", MariaDB},
+	}, cgoDrivers...)
 }
 
 // Postgres starts a server that listens only on a Unix socket in a temporary directory.

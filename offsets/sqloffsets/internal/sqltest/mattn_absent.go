@@ -1,0 +1,5 @@
+//go:build unix && !(cgo && libsqlite3)
+
+package sqltest
+
+var cgoDrivers []Driver
