@@ -69,8 +69,8 @@ func newClient(r *cluster.Router) *Client {
 // an error and uses that one until its own responds again.
 //
 // If the cluster is replaced by a restore, a recovery or a newly founded one, the client switches once no
-// broker of the old one responds. After a restore or a recovery, it never returns. Otherwise it returns if the
-// old cluster responds in place of the new one: at once if the new one is empty, and else after a minute.
+// broker of the old one responds. It never returns from a restored or recovered cluster to its source. From any
+// other it returns if a former one responds in its place: at once if the present one is empty, and else after a minute.
 //
 // Until the new cluster has a topic in service, the client waits for the restore of the topics that it was
 // using. Then:
