@@ -34,8 +34,9 @@ type ProducerConfig struct {
 	// The default is 512 KiB.
 	BatchBytes int
 
-	// BufferBytes limits the memory of the records that are waiting to be sent or acknowledged. A small
-	// record counts about 130 bytes, or about 500 if it has a context of its own.
+	// BufferBytes limits the records that are waiting to be sent or acknowledged, so that they take at
+	// most about twice as much memory. A record counts its size, but at least about 110 bytes, or about
+	// 500 if it has a context of its own.
 	// When the buffer is full, sends block until space is free or their context ends. Over a slow
 	// connection the producer may buffer less, so that the records still arrive within
 	// DeliveryTimeout. A partition that has no leader, is below MinISR or refuses its batches blocks

@@ -14,8 +14,9 @@
 //   - If an error matches [ErrOutcomeUnknown], the record may be in the log, or may still be
 //     written. After any other error, the record is not in the log and never will be.
 //   - The send methods copy keys, values and headers before they return.
-//   - [Config].BufferBytes limits the memory of the pending records, including their callbacks and
-//     contexts. If the buffer is full, Send blocks until space is available or its context ends.
+//   - [Config].BufferBytes limits the size of the pending records, and with their callbacks and
+//     contexts they take at most about twice that. If the buffer is full, Send blocks until space
+//     is available or its context ends.
 //   - Once a record is in the buffer, its result is reported no later than when its delivery
 //     timeout expires or its context ends, provided that [Cluster.Produce] returns by then. The
 //     records of a batch share the deadline of the first one, which is older by at most an eighth

@@ -25,14 +25,24 @@ func (b *batch) overhead() int {
 }
 
 // chargeOverhead charges the outstanding overhead of the current batch, if that exceeds tolerance.
-// A quarter of the records' size is exempt, so that large records can fill the whole buffer. The
-// caller holds mu.
+// Three quarters of the records' size are exempt, so that records of 100 bytes or more can fill the
+// whole buffer, and the total stays below twice its size. The caller holds mu.
 func (q *partitionQueue) chargeOverhead(tolerance int) {
 	b := q.currentBatch
-	outstanding := b.overhead() - b.reservedBytes/4 - b.chargedOverhead
+	outstanding := b.overhead() - b.reservedBytes/4*3 - b.chargedOverhead
 	if outstanding > tolerance {
 		b.chargedOverhead += q.producer.memoryBudget.chargeOverhead(outstanding)
 	}
+}
+
+// isCurrentBatchFull reports whether the current batch must be sealed. With Linger its overhead counts,
+// or the batch would wait for records that the full buffer cannot admit. The caller holds mu.
+func (q *partitionQueue) isCurrentBatchFull() bool {
+	size := q.currentBatch.builder.Size()
+	if q.producer.cfg.Linger > 0 {
+		size += q.currentBatch.chargedOverhead
+	}
+	return size >= q.batchSizeLimit()
 }
 
 // reusableBytes returns the memory that an empty batch keeps for its next use.

@@ -137,3 +137,16 @@ func TestBatchPoolCountsEntriesAndContexts(t *testing.T) {
 		require.Empty(t, s.batches)
 	}
 }
+
+func TestLingerDoesNotWaitOnceOverheadHasFilledTheBuffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const linger = time.Second
+		p := startProducer(t, Config{BufferBytes: 1 << 20, Linger: linger}, newFakeCluster())
+		began := time.Now()
+		for range 10_000 {
+			ctx, cancel := context.WithCancel(t.Context())
+			p.Send(ctx, newRecord("a"), ReceiverFunc(func(RecordMetadata, error) { cancel() }))
+		}
+		require.Less(t, time.Since(began), linger)
+	})
+}

@@ -129,7 +129,7 @@ func (q *partitionQueue) currentBatchTooOld() bool {
 // sealIfFullAndPlanSends seals the current batch if it is full, and records in res which sends the
 // caller must start. The caller holds mu.
 func (q *partitionQueue) sealIfFullAndPlanSends(res *enqueueResult) {
-	if q.currentBatch.builder.Size() >= q.batchSizeLimit() {
+	if q.isCurrentBatchFull() {
 		q.sealCurrentBatch()
 	} else {
 		q.chargeOverhead(overheadStep)
