@@ -81,12 +81,25 @@ type pendingCommit struct {
 // none are given. It leaves those with uncommitted output to the outputCommitter. It reads the
 // positions only after acquiring commitLock, so an older position never overwrites a newer one.
 func (c *committer) commitPositions(ctx context.Context, states ...*partitionState) error {
+	if err := c.lockWithin(ctx); err != nil {
+		return err
+	}
+	defer c.unlock()
+	return c.commitPositionsLocked(ctx, states...)
+}
+
+// lockWithin acquires commitLock, unless ctx ends first.
+func (c *committer) lockWithin(ctx context.Context) error {
 	select {
 	case c.commitLock <- struct{}{}:
+		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer c.unlock()
+}
+
+// commitPositionsLocked is commitPositions for a caller that holds commitLock.
+func (c *committer) commitPositionsLocked(ctx context.Context, states ...*partitionState) error {
 	pending, omitted := c.pendingCommits(states)
 	if len(pending) == 0 {
 		return omitted
@@ -118,11 +131,26 @@ func (c *committer) awaitCommit(ctx context.Context, s *partitionState) bool {
 	decided := func() bool { return s.commits.hasCommitted(version) || s.isGone() || ctx.Err() != nil }
 	for !decided() {
 		c.mu.Unlock()
-		_ = c.commitPositions(ctx, s) // it is repeated, or a transaction commits the position
+		c.commitUnless(ctx, s, decided)
 		c.mu.Lock()
 		c.mu.await(commitRetryDelay, decided)
 	}
 	return s.commits.hasCommitted(version)
+}
+
+// commitUnless commits the position of a partition, unless done reports true once it is this caller's
+// turn. Concurrent callers thus share a commit. done is called with the monitor held.
+func (c *committer) commitUnless(ctx context.Context, s *partitionState, done func() bool) {
+	if c.lockWithin(ctx) != nil {
+		return
+	}
+	defer c.unlock()
+	c.mu.Lock()
+	needless := done()
+	c.mu.Unlock()
+	if !needless {
+		_ = c.commitPositionsLocked(ctx, s) // the caller repeats it, or a transaction commits the position
+	}
 }
 
 // commitTakeover records in a commit that partitions have a new owner, and then lets their handlers

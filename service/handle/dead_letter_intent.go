@@ -28,7 +28,10 @@ import (
 const (
 	intentRetryDelay    = 100 * time.Millisecond // at most, while the commit has no space for an intent
 	letterSearchTimeout = 3 * time.Second
-	letterSearchBackoff = 10 * time.Second // between the searches of rule 4
+
+	// The time between the searches of rule 4 doubles within these limits.
+	minLetterSearchBackoff = 10 * time.Second
+	maxLetterSearchBackoff = 5 * time.Minute
 )
 
 var (
@@ -162,14 +165,14 @@ func (w *deadLetterWriter) retractAfterSuccess(s *partitionState, rec samsa.Reco
 	if !w.committer.awaitCommit(w.readCtx, s) {
 		return
 	}
-	for w.readCtx.Err() == nil {
+	for backoff := minLetterSearchBackoff; w.readCtx.Err() == nil; backoff = min(2*backoff, maxLetterSearchBackoff) {
 		l, err := w.search(w.readCtx, rec, intent)
 		if l != nil {
 			err = w.delete(w.readCtx, l)
 		}
-		if err == nil || isUnreadable(err) {
+		if err == nil {
 			return
 		}
-		sleep.For(w.readCtx, letterSearchBackoff)
+		sleep.For(w.readCtx, backoff)
 	}
 }

@@ -323,8 +323,10 @@ func TestUnreadableDeadLettersStallNoKey(t *testing.T) {
 		c.produce(samsa.Record{Topic: "in", Key: []byte("k"), Value: []byte("b")})
 		c.runCopier()
 		c.denyLetters.Store(false)
-		c.requireOutcomes("a b", "a")
+		require.Len(c.t, c.output(), 2)
 		require.True(c.t, c.searchFailed.Load())
+		time.Sleep(5 * time.Minute)
+		c.requireOutcomes("a b", "")
 	})
 }
 
