@@ -309,7 +309,7 @@ func createTopic(f *flagSet) func(*invocation) error {
 }
 
 const movedKeysWarning = "more partitions move keys but not their records, so a handler with state or a process " +
-	"that replays the topic will apply a key's records out of order; "
+	"that replays the topic may apply a key's records out of order; "
 
 func alterTopic(f *flagSet) func(*invocation) error {
 	var cfg samsa.TopicConfig
