@@ -26,7 +26,7 @@ func (b *batch) overhead() int {
 
 // chargeOverhead charges the outstanding overhead of the current batch, if that exceeds tolerance.
 // Three quarters of the records' size are exempt, so that records of 100 bytes or more can fill the
-// whole buffer, and the total stays below twice its size. The caller holds mu.
+// whole buffer, and the total stays near twice its size. The caller holds mu.
 func (q *partitionQueue) chargeOverhead(tolerance int) {
 	b := q.currentBatch
 	outstanding := b.overhead() - b.reservedBytes/4*3 - b.chargedOverhead
@@ -35,14 +35,13 @@ func (q *partitionQueue) chargeOverhead(tolerance int) {
 	}
 }
 
-// isCurrentBatchFull reports whether the current batch must be sealed. With Linger its overhead counts,
-// or the batch would wait for records that the full buffer cannot admit. The caller holds mu.
+// isCurrentBatchFull reports whether the current batch must be sealed. With Linger, that includes a batch
+// whose overhead takes half of the buffer, or it would wait for records that cannot be admitted. The
+// caller holds mu.
 func (q *partitionQueue) isCurrentBatchFull() bool {
-	size := q.currentBatch.builder.Size()
-	if q.producer.cfg.Linger > 0 {
-		size += q.currentBatch.chargedOverhead
-	}
-	return size >= q.batchSizeLimit()
+	b, cfg := q.currentBatch, &q.producer.cfg
+	crowdsBuffer := cfg.Linger > 0 && b.chargedOverhead >= cfg.BufferBytes/2
+	return crowdsBuffer || b.builder.Size() >= q.batchSizeLimit()
 }
 
 // reusableBytes returns the memory that an empty batch keeps for its next use.
