@@ -44,6 +44,7 @@ func TestDeliveryHistoryOutlastsOnlyElectionsWithoutLoss(t *testing.T) {
 		"no loss, unknown epoch":  {validEpoch: log.NoEpoch, kept: true},
 		"loss before the records": {validEpoch: 2, lossyEpoch: 2, kept: true},
 		"loss after them":         {validEpoch: 2, lossyEpoch: 3},
+		"still the same leader":   {validEpoch: 3, lossyEpoch: 4, kept: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

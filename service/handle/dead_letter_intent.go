@@ -47,9 +47,7 @@ func (w *deadLetterWriter) appendWithIntent(s *partitionState, it *window.Item, 
 		return w.appendTo(s.ctx, topic, l)
 	}
 	earlier := s.window.LetterIntent(it)
-	if earlier != nil && earlier.KeyHash == intent.KeyHash {
-		intent.From = min(intent.From, earlier.From)
-	}
+	intent.From = searchStart(*intent, earlier)
 	err := w.commitIntent(s, it, intent)
 	if err == nil {
 		err = w.appendTo(s.ctx, topic, l)
@@ -58,6 +56,15 @@ func (w *deadLetterWriter) appendWithIntent(s *partitionState, it *window.Item, 
 		w.restoreIntent(s, it, earlier)
 	}
 	return err
+}
+
+// searchStart returns the From with which intent also covers an earlier write of the same dead letter.
+// earlier may be nil.
+func searchStart(intent deadletter.Intent, earlier *deadletter.Intent) samsa.Offset {
+	if earlier != nil && earlier.KeyHash == intent.KeyHash {
+		return min(intent.From, earlier.From)
+	}
+	return intent.From
 }
 
 func (w *deadLetterWriter) commitIntent(s *partitionState, it *window.Item, intent *deadletter.Intent) error {
@@ -165,7 +172,7 @@ func (w *deadLetterWriter) retractAfterSuccess(s *partitionState, rec samsa.Reco
 	if !w.committer.awaitCommit(w.readCtx, s) {
 		return
 	}
-	for backoff := minLetterSearchBackoff; w.readCtx.Err() == nil; backoff = min(2*backoff, maxLetterSearchBackoff) {
+	for backoff := minLetterSearchBackoff; w.readCtx.Err() == nil; backoff = nextSearchBackoff(backoff) {
 		l, err := w.search(w.readCtx, rec, intent)
 		if l != nil {
 			err = w.delete(w.readCtx, l)
@@ -175,4 +182,8 @@ func (w *deadLetterWriter) retractAfterSuccess(s *partitionState, rec samsa.Reco
 		}
 		sleep.For(w.readCtx, backoff)
 	}
+}
+
+func nextSearchBackoff(backoff time.Duration) time.Duration {
+	return min(2*backoff, maxLetterSearchBackoff)
 }

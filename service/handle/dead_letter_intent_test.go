@@ -1,11 +1,17 @@
 package handle
 
 import (
+	"log/slog"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 func TestLetterOfIgnoresOtherRecords(t *testing.T) {
@@ -25,4 +31,58 @@ func TestLetterOfIgnoresOtherRecords(t *testing.T) {
 	}
 	rec.Value = []byte("b")
 	require.Nil(t, letterOf(rec, stored))
+}
+
+func TestIntentCoversEarlierWriteOfTheSameDeadLetter(t *testing.T) {
+	for name, tc := range map[string]struct {
+		earlier *deadletter.Intent
+		want    samsa.Offset
+	}{
+		"first write":         {nil, 5},
+		"same dead letter":    {&deadletter.Intent{KeyHash: 1, From: 3}, 3},
+		"topic has shrunk":    {&deadletter.Intent{KeyHash: 1, From: 7}, 5},
+		"another dead letter": {&deadletter.Intent{KeyHash: 2, From: 3}, 5},
+	} {
+		require.Equal(t, tc.want, searchStart(deadletter.Intent{KeyHash: 1, From: 5}, tc.earlier), name)
+	}
+}
+
+func TestIntentSearchBackoffDoublesUpToItsLimit(t *testing.T) {
+	require.Equal(t, 2*minLetterSearchBackoff, nextSearchBackoff(minLetterSearchBackoff))
+	require.Equal(t, maxLetterSearchBackoff, nextSearchBackoff(maxLetterSearchBackoff-1))
+}
+
+func TestIntentWithoutDeadLetterLastsUntilItsProducerHasGivenUp(t *testing.T) {
+	for name, tc := range map[string]struct {
+		alone             bool
+		left              time.Duration // until the earlier owner's write times out
+		blocks, postpones time.Duration
+	}{
+		"before the timeout":        {left: time.Second, postpones: time.Second},
+		"before the timeout, alone": {alone: true, left: time.Second, blocks: time.Second},
+		"at the timeout":            {},
+		"at the timeout, alone":     {alone: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client := samsatest.Start(t, 1).Client()
+				require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "mail.dead", Partitions: 1}))
+				cfg := Config{Group: "mail", Logger: slog.New(slog.DiscardHandler)}
+				w := &deadLetterWriter{member: &member{cfg: cfg, client: client}, mu: newMonitor()}
+				s := &partitionState{ctx: t.Context(), window: window.New(samsa.Position{Offset: -1}, 1)}
+				s.window.Take(time.Now(), 0, 0, new(window.Item))
+				it := s.window.Start(time.Now())
+				it.Alone = tc.alone
+				s.window.SetLetterIntent(it, &deadletter.Intent{})
+				began := time.Now()
+				s.takenOverAt = began.Add(tc.left - deadLetterWriteTimeout)
+
+				res, ok := w.resolveIntent(s, it)
+				require.Equal(t, tc.blocks, time.Since(began))
+				require.Equal(t, tc.postpones, res.retryDelay)
+				require.Equal(t, tc.postpones > 0, ok)
+				require.Equal(t, ok, s.window.LetterIntent(it) != nil)
+			})
+		})
+	}
 }

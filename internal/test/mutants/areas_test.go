@@ -103,6 +103,28 @@ var areas = []area{
 		tests:    []string{"service/backup/internal/archive", "service/backup"},
 	},
 	{
+		name:     "keep",
+		critical: []string{"service/backup/keep.go", "service/backup/internal/archive/keep.go"},
+		tests:    []string{"service/backup/internal/archive", "service/backup -test.run=Keep"},
+	},
+	{
+		name:     "deliveries",
+		critical: []string{"group/consume/delivery_history.go"},
+		tests:    []string{"group/consume -test.run=Histor|Commit"},
+	},
+	{
+		name: "intents",
+		critical: []string{
+			"service/handle/dead_letter_intent.go", "service/handle/window/letter_intent.go", "service/internal/backlog/watch.go",
+			"service/internal/logread/dead_letter.go",
+		},
+		tests: []string{
+			"service/handle/window -test.run=Intent", "service/internal/backlog -test.run=Watch",
+			"service/internal/logread -test.run=FindLetters", "service/handle -test.run=Intent|LetterOf",
+			"service/handle/internal/model",
+		},
+	},
+	{
 		name:  "coordinator",
 		files: []string{"internal/coordinator/*.go", "group/service*.go", "internal/txn/coordinator.go", "internal/txn/requests.go", "internal/txn/stall.go"},
 		tests: []string{"internal/coordinator", "group -test.run=Service|Hold|CommitInTransaction", "internal/txn", "group", "internal/test/scenario -test.run=Transact"},

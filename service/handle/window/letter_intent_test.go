@@ -57,3 +57,12 @@ func TestLetterIntentsFitInTheCommitOfAFullWindow(t *testing.T) {
 	require.True(t, w.SetLetterIntent(items[0], intent), "it replaces its own")
 	require.Len(t, ParseCommit(w.Position(waitEpoch)).LetterIntents(), maxLetterIntents)
 }
+
+func TestLetterIntentEndsWithAnInheritedRecordThatWasNeverRead(t *testing.T) {
+	w, items := windowWithRunning(3)
+	w.SetLetterIntent(items[1], &deadletter.Intent{})
+	w.SetLetterIntent(items[2], &deadletter.Intent{})
+	next := New(w.Position(waitEpoch), 10)
+	next.DropInheritedBefore(items[2].offset)
+	require.Equal(t, []deadletter.Intent{{Offset: items[2].offset}}, ParseCommit(next.Position(waitEpoch)).LetterIntents())
+}
