@@ -121,6 +121,14 @@ func (c *Replica) TrackRecordStorageTimes(now time.Time) {
 	c.closeActiveSegmentIfOld(t.Latest)
 }
 
+// applySegmentAge closes the active segment if it is too old for the topic's latest settings. If that were left
+// to the next cleanup, new records could join a segment that has expired under a reduced retention.
+func (c *Replica) applySegmentAge(now time.Time) {
+	l := c.lockRetentionState()
+	defer l.unlock()
+	c.closeActiveSegmentIfOld(c.clock().Timeline(now).Latest)
+}
+
 // closeActiveSegmentIfOld closes the active segment if a record with the given storage time does
 // not belong in it. The retention state must be locked.
 func (c *Replica) closeActiveSegmentIfOld(at time.Time) {

@@ -2,6 +2,7 @@ package clocks
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -55,6 +56,22 @@ func TestRecordThatExpiresAfterAStopGetsNoGracePeriod(t *testing.T) {
 		f.commit("workers", 0)
 		f.stopFor(7*day - time.Hour)
 		f.requireAfter(time.Hour)
+		require.Zero(f, f.logged(graceWarning))
+	})
+}
+
+// The record would get the grace period if it shared a segment with one that has expired during the stop.
+func TestRecordAfterAStopAndAReducedRetentionGetsNoGracePeriod(t *testing.T) {
+	run(t, 1, samsa.TopicConfig{}, func(f *fixture) {
+		f.send("read")
+		f.commit("workers", 1)
+		f.stopFor(time.Hour)
+		time.Sleep(time.Minute)
+		require.NoError(f, f.client().AlterTopic(f.Context(), samsa.TopicConfig{Name: topic, Retention: 10 * time.Minute}))
+		synctest.Wait()
+		f.send("unread")
+		f.requireAfter(time.Minute, "unread")
+		f.requireAfter(10 * time.Minute)
 		require.Zero(f, f.logged(graceWarning))
 	})
 }
