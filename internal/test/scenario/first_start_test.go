@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -48,7 +49,11 @@ func TestNewClusterThatIsKilledIsNotTakenForAnUpgradedOne(t *testing.T) {
 
 				s.start(all...)
 				time.Sleep(5 * time.Second)
-				require.NotContains(t, s.logs.String(), "upgrade")
+				for line := range strings.Lines(s.logs.String()) {
+					if !strings.Contains(line, logtest.ErrCrashed.Error()) { // a kill may interrupt the write of the upgrade's progress
+						require.NotContains(t, line, "upgrade")
+					}
+				}
 				require.EqualValues(t, partition.NewestLevel, routerView(s.client(1)).MetadataLevel())
 				s.requireValues(6, "tea")
 			})
