@@ -36,20 +36,29 @@ import (
 var kills = flag.Int("kills", 5, "how many active relays to kill on each database")
 
 func TestOutboxOnDatabase(t *testing.T) {
+	// The leak check of a test cluster would report the goroutines of a broker that runs in parallel.
+	var brokers sync.RWMutex
+	withCluster := func(t *testing.T, name string, db sqltest.Database, test func(*fixture)) {
+		brokers.Lock()
+		defer brokers.Unlock()
+		t.Run(name, func(t *testing.T) { test(newFixture(t, db.DB, samsatest.Config{})) })
+	}
 	for _, d := range sqltest.Drivers() {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
 			db := d.Start(t)
 			t.Run("schema", func(t *testing.T) { testSchema(t, db.DB) })
-			t.Run("fields", func(t *testing.T) { testFields(newFixture(t, db.DB, samsatest.Config{})) })
-			t.Run("restore", func(t *testing.T) { testRestore(newSite(t, db.DB)) })
-			t.Run("consumer", func(t *testing.T) { testConsumer(newSite(t, db.DB)) })
+			withCluster(t, "fields", db, testFields)
 			if d.Database == "PostgreSQL" { // the other servers have no users
-				t.Run("privileges", func(t *testing.T) { testPrivileges(newFixture(t, db.DB, samsatest.Config{}), db) })
+				withCluster(t, "privileges", db, func(f *fixture) { testPrivileges(f, db) })
 			}
 			if d.Database != "SQLite" { // it has one writer at a time
-				t.Run("late commit", func(t *testing.T) { testLateCommit(newFixture(t, db.DB, samsatest.Config{})) })
+				withCluster(t, "late commit", db, testLateCommit)
 			}
+			brokers.RLock()
+			defer brokers.RUnlock()
+			t.Run("restore", func(t *testing.T) { testRestore(newSite(t, db.DB)) })
+			t.Run("consumer", func(t *testing.T) { testConsumer(newSite(t, db.DB)) })
 			if d.Name != "pq" && d.Name != "mattn" { // it is slow, and a killed process gets no error from its driver
 				t.Run("kills", func(t *testing.T) { testKills(t, db) })
 			}
