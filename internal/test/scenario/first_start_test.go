@@ -2,7 +2,7 @@ package scenario
 
 import (
 	"fmt"
-	"strings"
+	"regexp"
 	"syscall"
 	"testing"
 	"time"
@@ -49,11 +49,8 @@ func TestNewClusterThatIsKilledIsNotTakenForAnUpgradedOne(t *testing.T) {
 
 				s.start(all...)
 				time.Sleep(5 * time.Second)
-				for line := range strings.Lines(s.logs.String()) {
-					if !strings.Contains(line, logtest.ErrCrashed.Error()) { // a kill may interrupt the write of the upgrade's progress
-						require.NotContains(t, line, "upgrade")
-					}
-				}
+				interruptedByKill := regexp.MustCompile("upgrade progress not saved.*" + logtest.ErrCrashed.Error())
+				require.NotContains(t, interruptedByKill.ReplaceAllString(s.logs.String(), ""), "upgrade")
 				require.EqualValues(t, partition.NewestLevel, routerView(s.client(1)).MetadataLevel())
 				s.requireValues(6, "tea")
 			})
