@@ -18,6 +18,9 @@ var _ = cluster.RegisterRoot(cluster.RootFuncs{
 	NewConsumer: func(c, cfg any, memberSuffix string) (any, error) {
 		return c.(*Client).newConsumer(cfg.(ConsumerConfig), memberSuffix)
 	},
+	NewMemberTransactor: func(c, cfg any) (any, error) {
+		return c.(*Client).newMemberTransactor(cfg.(TransactorConfig))
+	},
 	SetRecordTopicID: func(rec any, id partition.UUID) { rec.(*Record).topicID = id },
 	ValidateRecord: func(ctx context.Context, p, rec any) error {
 		return wrapSendError(p.(*Producer).inner.Validate(ctx, rec.(*Record).toProducerRecord()))

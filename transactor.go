@@ -124,6 +124,15 @@ type Transactor struct {
 // NewTransactor returns a new transactor. It does not contact the cluster. Close the transactor when
 // you no longer need it. The client reuses its random ID, so a transactor for each request is cheap.
 func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
+	return c.newTransactor(cfg, cluster.NewUUID())
+}
+
+// newMemberTransactor returns a transactor whose ID belongs to the member of cfg.Consumer (rule T18 of package txn).
+func (c *Client) newMemberTransactor(cfg TransactorConfig) (*Transactor, error) {
+	return c.newTransactor(cfg, txn.MemberOwner(cfg.Consumer.group, cfg.Consumer.inner.MemberID()))
+}
+
+func (c *Client) newTransactor(cfg TransactorConfig, owner partition.UUID) (*Transactor, error) {
 	if err := cfg.validate(c); err != nil {
 		return nil, fmt.Errorf("samsa: bad TransactorConfig: %w", err)
 	}
@@ -138,7 +147,7 @@ func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 	}
 	in := transactor.Config{
 		Init: txn.InitRequest{
-			Name: cmp.Or(cfg.ID, cluster.NewTransactionalID(group)), Owner: cluster.NewUUID(),
+			Name: cmp.Or(cfg.ID, cluster.NewTransactionalID(group)), Owner: owner,
 			TimeoutMs: int32(cmp.Or(cfg.Timeout, defaultTransactionTimeout).Milliseconds()), Client: cfg.Client, Home: txn.Home(c.owningBroker),
 		},
 		Pool: &c.transactionalIDs, Outages: &c.outages, Router: c.router, Producer: producer, Cluster: watched,

@@ -177,6 +177,7 @@ func (s *Service) loadCoordinators(ctx context.Context) (*coordinatorTerm, error
 		group, rec, err := DecodeRecord(r.Key, r.Value)
 		if err == nil && rec != nil {
 			t.coordinator(s.cfg.Config, group, true).Load(rec)
+			t.trackMember(group, rec)
 		}
 		return err
 	})
@@ -470,6 +471,7 @@ func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinato
 	for _, abort := range out.Overdue {
 		t.goroutines.Go(func() { s.abortIfOrphaned(t, name, abort) })
 	}
+	s.abortTransactionsOfRemovedMembers(t, name, out.Records)
 	s.notifyIfEmpty(c, in)
 	s.notifyShareEvents(t, c)
 	if c.isStateless() && len(c.transactions) == 0 {

@@ -163,6 +163,34 @@ func (s *Service) deliverMarkers(t *coordinatorTerm, name string, m txn.Markers)
 	}
 }
 
+// trackMember passes a record that adds or removes a member on to the coordinators of transactions. It
+// reports whether the record is a removal.
+func (t *coordinatorTerm) trackMember(group string, rec Record) (removed bool) {
+	m, ok := rec.(MemberRecord)
+	if ok {
+		t.transactions.SetMember(group, m.Member, !m.Gone)
+	}
+	return ok && m.Gone
+}
+
+// abortTransactionsOfRemovedMembers applies rule T18 of package txn to the records of a group's step. The
+// aborts get their own task, because they step the group again.
+func (s *Service) abortTransactionsOfRemovedMembers(t *coordinatorTerm, group string, records []Record) {
+	anyRemoved := false
+	for _, rec := range records {
+		if t.trackMember(group, rec) {
+			anyRemoved = true
+		}
+	}
+	if anyRemoved {
+		s.submitTask(func() {
+			if s.currentTerm == t {
+				t.transactions.CheckOwners(time.Now())
+			}
+		})
+	}
+}
+
 // abortIfOrphaned drops a group's pending commits if their transaction's coordinator owes no marker.
 func (s *Service) abortIfOrphaned(t *coordinatorTerm, group string, abort log.Marker) {
 	ctx, cancel := context.WithTimeout(t.ctx, txn.OrphanCheckInterval)

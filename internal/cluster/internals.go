@@ -20,6 +20,8 @@ type RootFuncs struct {
 	SetRecordTopicID   func(record any, id partition.UUID)
 	ValidateRecord     func(ctx context.Context, producer, record any) error
 	StoreInTransaction func(tx, records any) error
+
+	NewMemberTransactor func(client, cfg any) (transactor any, _ error)
 }
 
 // Root is set while the root package is initialized, and never changes afterwards.

@@ -42,6 +42,7 @@ type Transactions struct {
 	nextReclaim time.Time // see reclaimIDs
 
 	brokers    []partition.Broker                // the latest argument of BrokersChanged
+	members    map[partition.UUID]bool           // by txn.MemberOwner; see SetMember
 	localJoins map[uint64]func(txn.JoinResponse) // by token; see JoinLocally
 
 	version    uint64          // counts the requests to commit
@@ -52,7 +53,7 @@ type Transactions struct {
 // NewTransactions returns an empty table. Call Load for each stored record, and then Start.
 func NewTransactions(sequencer *Sequencer, cfg TransactionConfig) *Transactions {
 	return &Transactions{
-		cfg: cfg, sequencer: sequencer, byName: map[string]*meteredID{},
+		cfg: cfg, sequencer: sequencer, byName: map[string]*meteredID{}, members: map[partition.UUID]bool{},
 		version: cfg.FirstVersion, committing: map[string]bool{}, localJoins: map[uint64]func(txn.JoinResponse){},
 	}
 }
@@ -107,8 +108,9 @@ func (t *Transactions) Resolve(now time.Time, token uint64, r txn.OrphanRequest)
 		t.sequencer.Reply(token, txn.ResolveResponse{})
 		return
 	}
+	t.checkOwner(now, name) // otherwise a partition that has not joined would have to ask again
 	t.step(now, name, txn.Request{Token: token, Message: r})
-	t.step(now, name, txn.BrokersChanged{Brokers: t.brokers}) // it may have opened the transaction of a dead owner
+	t.checkOwner(now, name) // the request may have opened the transaction of a dead owner
 }
 
 // issuerOf returns the transactional ID of a request's producer. The leader has authorized only the name
@@ -150,21 +152,6 @@ func (t *Transactions) MarkersReadable(now time.Time, name string, serial int64)
 func (t *Transactions) MarkersDelivered(now time.Time, name string, serial int64) {
 	t.step(now, name, txn.Marked{Serial: serial})
 	t.confirmHoldIfSettled()
-}
-
-// BrokersChanged aborts the open transactions whose owner's process has ended.
-func (t *Transactions) BrokersChanged(now time.Time, brokers []partition.Broker) {
-	t.brokers = brokers
-	var unfinished []string
-	for name, c := range t.byName {
-		if c.Unfinished() {
-			unfinished = append(unfinished, name)
-		}
-	}
-	slices.Sort(unfinished)
-	for _, name := range unfinished {
-		t.step(now, name, txn.BrokersChanged{Brokers: brokers})
-	}
 }
 
 // Tick handles the deadlines that have passed, and returns the next one, or zero if there is none.

@@ -146,6 +146,10 @@ func (t *Transactor) errAbortedByCoordinator(err error) error {
 			return abortedError{fmt.Errorf("%w: %w", reason, withoutAborted(err))}
 		}
 	}
+	if t.ownedByMember {
+		return abortedError{fmt.Errorf("it took longer than %v, its member was removed, its broker was fenced, an operator has aborted it, or %s: %w",
+			t.timeout(), errBehindMarkers.Error(), withoutAborted(err))}
+	}
 	return abortedError{fmt.Errorf("it took longer than TransactorConfig.Timeout (%v), an operator has aborted it, or %s: %w",
 		t.timeout(), errBehindMarkers.Error(), withoutAborted(err))}
 }

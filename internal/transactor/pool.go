@@ -52,11 +52,15 @@ func (p *Pool) put(id pooledID) {
 }
 
 // take removes and returns an ID that was initialized with the same settings as in want, and generated
-// for the same group. Another ID would depend on a second coordinator.
+// for the same group. Another ID would depend on a second coordinator. The ID of a member is only for that member.
 func (p *Pool) take(want *txn.InitRequest, group string) (pooledID, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, id := range slices.Backward(p.idle) {
+		ofMember := txn.IsMemberOwner(id.init.Owner) || txn.IsMemberOwner(want.Owner)
+		if ofMember && id.init.Owner != want.Owner {
+			continue
+		}
 		if id.init.TimeoutMs == want.TimeoutMs && id.init.Client == want.Client && id.group == group {
 			p.idle = slices.Delete(p.idle, i, i+1)
 			return id, true

@@ -57,6 +57,8 @@ type Transactor struct {
 	cancel context.CancelFunc
 	busy   chan struct{} // capacity 1; held by the running call
 
+	ownedByMember bool // see rule T18 of package txn
+
 	mu     sync.Mutex // guards closed
 	closed bool
 
@@ -79,7 +81,7 @@ type Transactor struct {
 
 // New returns a transactor. It makes no request.
 func New(cfg Config) *Transactor {
-	t := &Transactor{cfg: cfg, busy: make(chan struct{}, 1), needsInit: true}
+	t := &Transactor{cfg: cfg, busy: make(chan struct{}, 1), needsInit: true, ownedByMember: txn.IsMemberOwner(cfg.Init.Owner)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if txn.IsRandomName(cfg.Init.Name) {
 		if id, ok := cfg.Pool.take(&cfg.Init, cfg.Group); ok {

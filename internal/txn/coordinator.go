@@ -98,6 +98,9 @@ type (
 
 	// BrokersChanged lists the registered brokers.
 	BrokersChanged struct{ Brokers []partition.Broker }
+
+	// MemberAbsent reports that [Coordinator.Owner] is not the token of any group's member (rule T18).
+	MemberAbsent struct{}
 )
 
 func (Loaded) input()         {}
@@ -106,6 +109,7 @@ func (Request) input()        {}
 func (Readable) input()       {}
 func (Marked) input()         {}
 func (BrokersChanged) input() {}
+func (MemberAbsent) input()   {}
 
 // An Output lists the actions that the caller of [Coordinator.Step] must perform.
 type Output struct {
@@ -169,6 +173,8 @@ type Coordinator struct {
 	suspectUntil        time.Time          // a readable commit does not allow deferral before then
 	queued              *queuedTransaction // nil unless the phase is Decided
 
+	abortedForFence bool // the owner's broker has been fenced since rule T18 aborted a transaction for that
+
 	// State of the current step.
 	now          time.Time
 	out          Output
@@ -206,9 +212,9 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 	case Marked:
 		c.handleMarked(in.Serial)
 	case BrokersChanged:
-		if c.phase == Open && c.home.ProcessExited(in.Brokers) {
-			c.forceAbort("the process of its owner has ended")
-		}
+		c.handleBrokersChanged(in.Brokers)
+	case MemberAbsent:
+		c.handleMemberAbsent()
 	default:
 		panic(fmt.Sprintf("txn: input of unknown type %T", in))
 	}

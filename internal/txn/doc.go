@@ -26,7 +26,8 @@
 //	T6 Sequence numbers restart only when the epoch rises.
 //	T7 A group stores a transaction's offsets as pending, and commits them with the marker.
 //	   Meanwhile, members that fetch those offsets wait, and so do other transactions that commit
-//	   them. An ordinary commit replaces a pending one.
+//	   them. A member that asks for it gets its other offsets at once. An ordinary commit replaces a
+//	   pending one.
 //	T8 The coordinator aborts a transaction, and raises the epoch, at its timeout, when the
 //	   owner's broker process has ended, or at an operator's request. The owner may continue.
 //	T9 An orphan is an open transaction that will get no marker: its owner has died before it
@@ -78,6 +79,15 @@
 //	   committed, and readers stop at a transaction that lacks its marker. After a failure, it uses the
 //	   other ID again only once an Init has shown that this has all its markers.
 //
+// A dead handler does not hold up readers until its timeout.
+//
+//	T18 A member that repeats aborted transactions derives its owner's token from its member ID. Every
+//	   release stores that token, and T15 puts it beside the group. The coordinator aborts the open
+//	   transaction of such an owner, as in T8, while the group lacks the member, and once for each
+//	   fence of the owner's broker. It checks at those events, after a failover, and at a partition's
+//	   question, which covers a transaction that has not joined (T13). Neither event proves a death,
+//	   so other owners keep their timeouts.
+//
 // Kafka clients that predate KIP-890 keep their epoch from one transaction to the next. A late End
 // or batch of such a client can reach its next transaction, and no broker can tell (KAFKA-17754).
 //
@@ -86,6 +96,7 @@
 //   - The coordinator's handling of requests: requests.go
 //   - The owner's part of T12 and T13: package internal/transactor, join.go
 //   - Outages (T16): stall.go, and in package internal/transactor stall.go and generated_id.go
+//   - Members as owners (T18): member.go, and in package internal/coordinator owners.go
 //   - The limit on transactional IDs: limits.go
 //   - The owners of generated IDs (T11): principals.go
 package txn

@@ -14,7 +14,8 @@ type (
 	// InitRequest makes the sender the owner of a transactional ID (rule T2).
 	InitRequest struct {
 		Name string
-		// Owner is a random token, by which a repeated request is recognized. It is required.
+		// Owner is a token by which a repeated request is recognized. It is required, and is either
+		// random or a [MemberOwner].
 		Owner partition.UUID
 		// Previous is set by an owner that recovers from an error (KIP-360).
 		Previous Identity

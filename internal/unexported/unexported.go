@@ -30,6 +30,14 @@ func NewConsumer(c *samsa.Client, cfg samsa.ConsumerConfig, memberSuffix string)
 	return consumer.(*samsa.Consumer), err
 }
 
+// NewMemberTransactor is like [samsa.Client.NewTransactor], but an open transaction is aborted as soon as the
+// member of cfg.Consumer is removed, or the client's broker is fenced. The caller must repeat aborted transactions.
+// cfg must have a Consumer, and no ID.
+func NewMemberTransactor(c *samsa.Client, cfg samsa.TransactorConfig) (*samsa.Transactor, error) {
+	transactor, err := cluster.Root.NewMemberTransactor(c, cfg)
+	return transactor.(*samsa.Transactor), err
+}
+
 // SetRecordTopicID sets the topic ID of a record that was read from somewhere other than its topic.
 func SetRecordTopicID(rec *samsa.Record, id partition.UUID) { cluster.Root.SetRecordTopicID(rec, id) }
 

@@ -117,7 +117,7 @@ func (c *outputCommitter) replaceTransactor(timeout time.Duration) error {
 	if c.layout != nil {
 		producer.BatchBytes, producer.BufferBytes = c.layout.batchBytes(), maxBatchBytes // it also writes dead letters
 	}
-	next, err := c.client.NewTransactor(samsa.TransactorConfig{Consumer: c.consumer, ManualOffsets: true, Timeout: timeout, Producer: producer})
+	next, err := unexported.NewMemberTransactor(c.client, samsa.TransactorConfig{Consumer: c.consumer, ManualOffsets: true, Timeout: timeout, Producer: producer})
 	if err == nil {
 		c.transactor, c.timeout = next, timeout
 	}
@@ -247,7 +247,7 @@ func (c *outputCommitter) settleTimeout() time.Duration {
 }
 
 // nextTransactionTimeout adapts the timeout, so that large output gets through a slow connection. It is
-// otherwise short, because readers wait that long after this process has died.
+// otherwise short, because readers may wait that long after this process has died.
 func nextTransactionTimeout(timeout, took time.Duration, err error) time.Duration {
 	switch {
 	case err != nil && took >= timeout:

@@ -9,13 +9,14 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
 const (
-	// transactionTimeout is how long the transaction of a dead owner can hold up its successor. It grows
+	// transactionTimeout is the longest that the transaction of a dead owner can hold up its successor. It grows
 	// after failures, in case the disks are slow.
 	transactionTimeout = 10 * time.Second
 
@@ -68,7 +69,7 @@ func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topic
 		return err
 	}
 	defer func() { _ = o.producer.Close() }() // it has no pending records
-	o.transactor, err = c.service.client.NewTransactor(samsa.TransactorConfig{
+	o.transactor, err = unexported.NewMemberTransactor(c.service.client, samsa.TransactorConfig{
 		Consumer: consumer, ManualOffsets: true, Producer: cfg, Timeout: transactionTimeout << min(c.timeouts, 3),
 	})
 	if err != nil {
