@@ -307,7 +307,7 @@ func (c *Coordinator) Fetch(r offsets.FetchRequest) offsets.FetchResponse {
 			return offsets.FetchResponse{Code: partition.UnknownMember}
 		case r.MemberEpoch > m.currentAssignment.Epoch:
 			return offsets.FetchResponse{Code: partition.StaleMember}
-		case len(pending) > 0:
+		case len(pending) > 0 && !r.AcceptPending: // it would start from a stale offset
 			return offsets.FetchResponse{Code: partition.CoordinatorLoading}
 		}
 	}

@@ -27,6 +27,13 @@ var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
 		Edits: overlay.Replace("group/service_host.go", "requiredEndOffset: end", "requiredEndOffset: 0")},
 	{Name: "the host does not wait for the last record", Test: "SendsMarkersAfterVerdictIsCommitted",
 		Edits: overlay.Replace("group/service.go", "end <= t.committedEndOffset", "@+1")},
+
+	{Name: "a removal aborts nothing", Test: "AbortsTransactionWithItsMember",
+		Edits: overlay.Replace("group/service_transactions.go", "if anyRemoved", "@ && false")},
+	{Name: "loaded members count as absent", Test: "AbortsTransactionWithItsMember",
+		Edits: overlay.Replace("group/service.go", "t.trackMember(group, rec)", "")},
+	{Name: "a member of an earlier release gets a stale offset", Test: "FetchListsPendingOffsetsOnlyOnRequest",
+		Edits: overlay.Replace("group/coordinator.go", "&& !r.AcceptPending", "&& false")},
 }}
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }

@@ -61,6 +61,9 @@ type (
 		Partitions  []partition.ID
 		// CreationOf lists the partitions for FetchResponse.Created.
 		CreationOf []partition.ID
+		// AcceptPending promises that the member ignores the commits of the partitions in
+		// FetchResponse.Pending. Coordinators up to release 0.7.0 ignore it.
+		AcceptPending bool
 	}
 	// FetchResponse lists the commits in request order. If the request's Partitions was nil, it
 	// lists all existing commits, sorted by partition ID.
@@ -68,7 +71,7 @@ type (
 		Code       partition.Code
 		Partitions []FetchAnswer
 		// Pending lists the requested partitions for which an unfinished transaction has stored an
-		// offset. A member gets CoordinatorLoading instead.
+		// offset. A member gets CoordinatorLoading instead, unless it has set AcceptPending.
 		Pending []partition.ID
 		// Created has the metadata offset at which each partition of the request's CreationOf was created,
 		// or -1 if the broker does not know the partition. Releases up to 0.3.0 leave it empty.
@@ -206,6 +209,9 @@ func (m *FetchRequest) Encode(w *wire.Writer) {
 	if len(m.CreationOf) > 0 {
 		w.Field(1, func(w *wire.Writer) { partition.EncodeIDs(w, m.CreationOf) })
 	}
+	if m.AcceptPending {
+		w.Field(2, func(w *wire.Writer) { w.Bool(true) })
+	}
 }
 
 // DecodeFetchRequest decodes a whole message.
@@ -224,8 +230,11 @@ func DecodeFetchRequest(b []byte) (FetchRequest, error) {
 		m.Partitions = nil
 	}
 	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == 1 {
+		switch field {
+		case 1:
 			m.CreationOf = partition.DecodeIDs(r, maxPartitions)
+		case 2:
+			m.AcceptPending = r.Bool()
 		}
 	})
 	return m, err

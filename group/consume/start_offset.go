@@ -13,13 +13,14 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
+// maxPendingBackoff limits the delay between the end of a transaction that has a partition's offset, and the
+// start of that partition.
+const maxPendingBackoff = 50 * time.Millisecond
+
 // resolveStartOffsets determines the start offsets of the partitions that have no position, and
 // retries until none is left. At most one goroutine runs it at a time.
 func (c *Consumer) resolveStartOffsets() {
-	for backoff := time.Duration(0); ; backoff = min(max(2*backoff, initialBackoff), maxBackoff) {
-		if !sleep.For(c.ctx, backoff) {
-			return
-		}
+	for backoff := time.Duration(0); sleep.For(c.ctx, backoff); {
 		c.mu.Lock()
 		parts := c.partitionsWithoutPosition()
 		c.resolvingStartOffsets = len(parts) > 0
@@ -27,8 +28,14 @@ func (c *Consumer) resolveStartOffsets() {
 		if len(parts) == 0 {
 			return
 		}
-		if c.tryResolveStartOffsets(parts) {
-			backoff = 0
+		starts, ok := c.fetchGroupStarts(parts)
+		backoff = min(max(2*backoff, initialBackoff), maxBackoff)
+		switch {
+		case !ok || !c.tryResolveStartOffsets(starts):
+		case len(starts.parts) < len(parts):
+			backoff = min(backoff, maxPendingBackoff)
+		default:
+			backoff = initialBackoff
 		}
 		c.scanPartitionsAndFetch()
 	}
@@ -48,24 +55,18 @@ func (c *Consumer) partitionsWithoutPosition() []*partitionState {
 
 // tryResolveStartOffsets makes one attempt to position the partitions, and reports whether it
 // succeeded for all of them.
-func (c *Consumer) tryResolveStartOffsets(parts []*partitionState) bool {
-	committed := make([]offsetEpoch, len(parts))
-	for i := range committed {
-		committed[i] = unknownOffset
-	}
-	younger := make([]bool, len(parts))
-	byMembers := make([]callback.Commit, len(parts))
-	if c.membership.session != nil && !c.fetchCommittedOffsets(parts, committed, byMembers, younger) {
-		return false
+func (c *Consumer) tryResolveStartOffsets(from groupStarts) bool {
+	if len(from.parts) == 0 {
+		return true
 	}
 	external := c.cfg.External != nil
-	if external && !c.readExternalOffsets(parts, byMembers, committed) {
+	if external && !c.readExternalOffsets(from.parts, from.byMembers, from.committed) {
 		return false
 	}
 	allResolved := true
 	var starts []pendingCommit
-	for i, p := range parts {
-		if m := committed[i]; m.offset >= 0 {
+	for i, p := range from.parts {
+		if m := from.committed[i]; m.offset >= 0 {
 			if external {
 				c.initPosition(p, m, unknownOffset)
 			} else {
@@ -73,7 +74,7 @@ func (c *Consumer) tryResolveStartOffsets(parts []*partitionState) bool {
 			}
 			continue
 		}
-		at, ok := c.defaultStartOffset(p, younger[i])
+		at, ok := c.defaultStartOffset(p, from.younger[i])
 		switch {
 		case !ok:
 			allResolved = false
@@ -130,10 +131,32 @@ func (c *Consumer) commitStartOffsets(starts []pendingCommit) bool {
 	return err == nil
 }
 
-// fetchCommittedOffsets fetches the group's committed offsets, and which of the partitions are
-// younger than the group. It reports whether it succeeded.
-func (c *Consumer) fetchCommittedOffsets(parts []*partitionState, into []offsetEpoch, byMembers []callback.Commit, younger []bool) bool {
-	req := offsets.FetchRequest{Group: c.cfg.Group, Member: c.cfg.Member, Partitions: make([]partition.ID, len(parts))}
+// groupStarts is the group's information about partitions that may start. Its slices are parallel.
+type groupStarts struct {
+	parts     []*partitionState
+	committed []offsetEpoch // unknownOffset without a commit
+	byMembers []callback.Commit
+	younger   []bool // see offsets.FetchAnswer
+}
+
+// add appends a partition that has no commit.
+func (s *groupStarts) add(p *partitionState, younger bool) {
+	s.parts = append(s.parts, p)
+	s.committed = append(s.committed, unknownOffset)
+	s.byMembers = append(s.byMembers, callback.Commit{})
+	s.younger = append(s.younger, younger)
+}
+
+// fetchGroupStarts fetches the group's committed offsets, and reports whether it succeeded. It omits the
+// partitions whose offset an unfinished transaction may still replace.
+func (c *Consumer) fetchGroupStarts(parts []*partitionState) (starts groupStarts, ok bool) {
+	if c.membership.session == nil {
+		for _, p := range parts {
+			starts.add(p, false)
+		}
+		return starts, true
+	}
+	req := offsets.FetchRequest{Group: c.cfg.Group, Member: c.cfg.Member, Partitions: make([]partition.ID, len(parts)), AcceptPending: true}
 	for i, p := range parts {
 		req.Partitions[i] = p.id
 	}
@@ -156,16 +179,24 @@ func (c *Consumer) fetchCommittedOffsets(parts []*partitionState, into []offsetE
 	}
 	if err != nil {
 		c.cfg.Logger.Debug("fetch of committed offsets failed", "error", err)
-		return false
+		return starts, false
+	}
+	pending := make(map[partition.ID]bool, len(resp.Pending))
+	for _, id := range resp.Pending {
+		pending[id] = true
 	}
 	for i, a := range resp.Partitions {
-		if a.Found && a.ID == parts[i].id {
-			into[i] = offsetEpoch{a.Commit.Offset, max(a.Commit.Epoch, log.NoEpoch)}
-			byMembers[i] = c.inspectCommit(parts[i], a.Commit)
+		if pending[parts[i].id] {
+			continue
 		}
-		younger[i] = a.Younger
+		starts.add(parts[i], a.Younger)
+		if a.Found && a.ID == parts[i].id {
+			last := len(starts.parts) - 1
+			starts.committed[last] = offsetEpoch{a.Commit.Offset, max(a.Commit.Epoch, log.NoEpoch)}
+			starts.byMembers[last] = c.inspectCommit(parts[i], a.Commit)
+		}
 	}
-	return true
+	return starts, true
 }
 
 // defaultStartOffset returns the start position for a partition without a commit, and false if the

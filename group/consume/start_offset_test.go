@@ -184,7 +184,8 @@ func TestLatestConsumerStartsOnlyAtAConfirmedCommit(t *testing.T) {
 				c := newUnstartedConsumer(t, cfg, tt.coordinator, 1)
 				p := c.partitions[0]
 
-				resolved := c.tryResolveStartOffsets(c.partitions)
+				starts, fetched := c.fetchGroupStarts(c.partitions)
+				resolved := fetched && c.tryResolveStartOffsets(starts)
 				require.Equal(t, tt.want != unknownOffset, resolved)
 				require.Equal(t, resolved, p.hasPosition)
 				require.Equal(t, tt.coordinator.err, c.pendingErr)

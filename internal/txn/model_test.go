@@ -182,7 +182,7 @@ func (m *model) call(o *modelOwner, deliver func(respond func(any)), handle func
 func (m *model) stop(o *modelOwner) { o.call, o.retry, o.fenced = o.call+1, nil, true }
 
 func (m *model) init(o *modelOwner) {
-	req := InitRequest{Owner: o.token, Previous: o.identity, TimeoutMs: 20_000}
+	req := InitRequest{Owner: o.token, Previous: o.identity, TimeoutMs: 20_000, Home: memberHome}
 	m.call(o, func(respond func(any)) { m.request(req, respond) }, func(response any) bool {
 		switch r := response.(InitResponse); r.Code {
 		case partition.TransactionCompleting:
@@ -301,6 +301,9 @@ func (m *model) end(o *modelOwner, a *modelAttempt, commit bool) {
 
 func (m *model) startOwner() {
 	o := &modelOwner{token: partition.UUID{byte(len(m.owners) + 1)}, v2: m.rand.IntN(2) == 0}
+	if o.v2 && m.rand.IntN(2) == 0 {
+		o.token = MemberOwner("g", o.token.String())
+	}
 	m.owners = append(m.owners, o)
 	m.init(o)
 }
@@ -347,6 +350,10 @@ func runModel(t *testing.T, seed uint64) (commits int) {
 			m.now = m.now.Add(20 * time.Second)
 		case n >= 102 && n < 104:
 			m.request(AbortRequest{Serial: m.current().serial}, func(any) {})
+		case n >= 104 && n < 110:
+			m.step(m.current(), MemberAbsent{})
+		case n >= 110 && n < 120:
+			m.step(m.current(), embeddingBroker(m.chance(50)))
 		case n < 150:
 			m.advance()
 		case n < 400:

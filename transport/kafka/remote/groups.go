@@ -216,12 +216,15 @@ func (l *clusterConn) deleteOffsets(ctx context.Context, r offsets.CommitRequest
 }
 
 // fetchOffsets returns a group's committed offsets for r.Partitions, or all of them if that is nil.
-// A member must wait while a transaction may replace one of them. Anyone else gets the present
-// offsets, because a busy group nearly always has such a transaction.
+// A member must wait while a transaction may replace one of them, unless it accepts pending ones. Anyone
+// else gets the present offsets, because a busy group nearly always has such a transaction.
 func (l *clusterConn) fetchOffsets(ctx context.Context, r offsets.FetchRequest) (offsets.FetchResponse, error) {
 	stable, err := l.sendOffsetFetch(ctx, r, true)
 	if err != nil || len(stable.Pending) == 0 {
 		return stable, err
+	}
+	if r.AcceptPending {
+		return stable, nil
 	}
 	if r.Member != "" {
 		return offsets.FetchResponse{Code: partition.CoordinatorLoading}, nil
