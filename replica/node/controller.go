@@ -244,10 +244,10 @@ func (d *controllerRunner) parkHeartbeat(ctx context.Context, broker partition.M
 }
 
 // pingUnlessHeartbeatArrives pings a broker unless its next heartbeat, which should follow at once,
-// arrives within CallTimeout. The broker may have died between two heartbeats.
+// arrives within a heartbeat interval. The broker may have died between two heartbeats.
 func (d *controllerRunner) pingUnlessHeartbeatArrives(b partition.Broker) {
 	seen := d.lastHeartbeatTime(b.ID)
-	time.AfterFunc(d.cfg.CallTimeout, func() {
+	time.AfterFunc(min(d.cfg.HeartbeatInterval, d.cfg.CallTimeout), func() {
 		if d.lastHeartbeatTime(b.ID).Equal(seen) && d.ctx.Err() == nil {
 			d.workers.Go(func() { d.fenceIfUnreachable(b) })
 		}
