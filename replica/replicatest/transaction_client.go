@@ -19,6 +19,7 @@ type transactionWorkload struct {
 	coordinatorID partition.ID // the only partition of the offsets topic
 	names         []string     // the transactional IDs
 	transactors   []*transactor
+	members       []string // the owners that are members of a group
 
 	lastEpoch   int16   // see txn.Config
 	lateRate    float64 // fraction of the messages of transactions that are held back
@@ -231,7 +232,7 @@ func (t *transactor) init(previous txn.Identity) {
 		return
 	}
 	if t.session == nil || t.protocol != samsaV2 {
-		t.owner = randomUUID(t.rng)
+		t.owner = t.newOwner()
 	}
 	if t.w.faultsEnded {
 		t.timeout = 3 * time.Second

@@ -176,6 +176,7 @@ func (w *World) callCoordinator(from *simBroker, leader partition.BrokerID, name
 func (t *coordinatorTerm) handleRequest(name string, message any, respond func(any)) {
 	token := uint64(len(t.requests))
 	t.requests = append(t.requests, &coordinatorRequest{message, respond})
+	t.updateMembers()
 	switch r := message.(type) {
 	case txn.OrphanRequest:
 		t.transactions.Resolve(t.c.now(), token, r)
