@@ -57,8 +57,9 @@ var (
 //   - If the topic is deleted, or altered to reject the output, the uncommitted records are handled
 //     again, and now get the error from Send.
 //   - If the member crashes or loses its partitions, their next owner handles the uncommitted records
-//     again. An open transaction can hold up that owner and the readers of the output for 10 s, or up
-//     to 80 s if transactions have been that slow.
+//     again. An open transaction holds up the readers of the output until the member is removed, or
+//     the broker in its process is fenced. On Kafka and on brokers up to release 0.7.0, it holds up
+//     them and that owner for 10 s, or up to 80 s if transactions have been that slow.
 //
 // Dead letters stay outside the transaction, except with RunState. After a crash, a record can
 // therefore both have a dead letter and succeed, and sending that back makes it a new input. Otherwise
