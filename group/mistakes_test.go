@@ -31,7 +31,7 @@ var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
 	{Name: "a removal aborts nothing", Test: "AbortsTransactionWithItsMember",
 		Edits: overlay.Replace("group/service_transactions.go", "if anyRemoved", "@ && false")},
 	{Name: "loaded members count as absent", Test: "AbortsTransactionWithItsMember",
-		Edits: overlay.Replace("group/service.go", "t.trackMember(group, rec)", "")},
+		Edits: overlay.Replace("group/service.go", "t.trackMember(group, rec)", "if false { @ }")},
 	{Name: "a member of an earlier release gets a stale offset", Test: "FetchListsPendingOffsetsOnlyOnRequest",
 		Edits: overlay.Replace("group/coordinator.go", "&& !r.AcceptPending", "&& false")},
 }}

@@ -32,7 +32,7 @@ func (c *Consumer) resolveStartOffsets() {
 		backoff = min(max(2*backoff, initialBackoff), maxBackoff)
 		switch {
 		case !ok || !c.tryResolveStartOffsets(starts):
-		case len(starts.parts) < len(parts):
+		case len(starts.parts) < len(parts): // the others have a pending offset
 			backoff = min(backoff, maxPendingBackoff)
 		default:
 			backoff = initialBackoff

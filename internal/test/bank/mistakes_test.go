@@ -14,7 +14,9 @@ var mistakeSuite = overlay.Suite{Bugs: mistakes, Search: fmt.Sprint("-test.run=^
 
 var mistakes = []overlay.Bug{
 	{Name: "a fetch ignores pending offsets", Seed: 1,
-		Edits: overlay.Replace("group/coordinator.go", "case len(pending) > 0:", "case len(pending) > 0 && false:")},
+		Edits: overlay.Replace("group/coordinator.go", "pending := c.pendingPartitions(r.Partitions)", "@; pending = nil")},
+	{Name: "a consumer starts a partition whose offset is pending", Seed: 1,
+		Edits: overlay.Replace("group/consume/start_offset.go", "if pending[parts[i].id]", "@ && false")},
 	{Name: "a partition is lost and regained inside Do", Seed: 1,
 		Edits: overlay.Replace("group/consume/transaction.go", "c.lostMidway[p.name] = true", "if false { @ }")},
 	{Name: "a former member may commit", Seed: 1,
