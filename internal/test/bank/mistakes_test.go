@@ -13,9 +13,9 @@ var tryMistakes = flag.Bool("mistakes", false, "build the tests with planted bug
 var mistakeSuite = overlay.Suite{Bugs: mistakes, Search: fmt.Sprint("-test.run=^TestBankWithTransactor$ -kills=", killsPerSeed), Seeds: 100}
 
 var mistakes = []overlay.Bug{
-	{Name: "a fetch ignores pending offsets", Seed: 1,
+	{Name: "a fetch ignores pending offsets", Seed: 3,
 		Edits: overlay.Replace("group/coordinator.go", "pending := c.pendingPartitions(r.Partitions)", "@; pending = nil")},
-	{Name: "a consumer starts a partition whose offset is pending", Seed: 1,
+	{Name: "a consumer starts a partition whose offset is pending", Seed: 4,
 		Edits: overlay.Replace("group/consume/start_offset.go", "if pending[parts[i].id]", "@ && false")},
 	{Name: "a partition is lost and regained inside Do", Seed: 1,
 		Edits: overlay.Replace("group/consume/transaction.go", "c.lostMidway[p.name] = true", "if false { @ }")},
