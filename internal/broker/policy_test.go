@@ -161,6 +161,7 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"FetchOffsets", 39, &offsets.FetchRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &offsets.FetchResponse{Code: denied}, 0},
 		{"DescribeGroup", 40, &group.DescribeRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &group.DescribeResponse{Code: denied}, 0},
 		{"LookUpKeys", 88, &keylookup.Request{ID: rides}, on("rides", "", samsa.OpRead), &keylookup.Response{Code: denied}, 0},
+		{"FindCommittedEnd", 90, &protocol.CommittedEndRequest{ID: rides}, on("rides", "", samsa.OpRead), &protocol.CommittedEndResponse{Code: denied}, 0},
 		{"FindTime", 41, &partition.FindTimeRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.FindTimeResponse{Code: denied}, 0},
 		{"FindMaxTime", 63, &partition.FindMaxTimeRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.FindTimeResponse{Code: denied}, 0},
 		{"DeleteBefore", 42, &partition.DeleteBeforeRequest{ID: rides}, on("rides", "", samsa.OpDelete), &partition.DeleteBeforeResponse{Code: denied}, 0},
@@ -226,7 +227,7 @@ func forEachCase(t *testing.T, test func(*testing.T, *testBroker, authorizationC
 	}
 }
 
-var brokerOnlyKinds = map[string]transport.Kind{"EnableTransactions": 77, "MarkTransaction": 78, "ResolveTransaction": 79, "Envelope": 84}
+var brokerOnlyKinds = map[string]transport.Kind{"EnableTransactions": 77, "MarkTransaction": 78, "ResolveTransaction": 79, "Envelope": 84, "CheckVerdict": 91}
 
 func TestClientWithAllRightsCannotSendRequestsOfBrokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

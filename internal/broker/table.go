@@ -31,6 +31,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.FindTime, authorizeFindTime, node.HandleFindTime).withSecondCheck(),
 		newRoute(protocol.FindMaxTime, authorizeFindMaxTime, node.HandleFindMaxTime).withSecondCheck(),
 		newRoute(protocol.LookUpKeys, authorizeKeyLookup, node.HandleKeyLookup).withSecondCheck(),
+		newRoute(protocol.FindCommittedEnd, authorizeCommittedEnd, s.handleCommittedEnd).withSecondCheck(),
 		newRoute(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
 		newRouteWithData(protocol.Repair, authorizeRepair, s.handleRepair),
 
@@ -82,6 +83,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newControllerRoute(s, protocol.EnableTransactions, allowAnyone),
 		newRoute(protocol.MarkTransaction, allowAnyone, s.handleMarkTransaction),
 		newRoute(protocol.ResolveTransaction, allowAnyone, groups.ResolveTransaction),
+		newRoute(protocol.CheckVerdict, allowAnyone, groups.CheckVerdict),
 		newRouteWithData(protocol.Envelope, allowAnyone, s.handleEnvelope),
 	}
 }

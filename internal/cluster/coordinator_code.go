@@ -34,6 +34,8 @@ func coordinatorCode(resp any) partition.Code {
 		return resp.Code
 	case *txn.ResolveResponse:
 		return resp.Code
+	case *txn.VerdictResponse:
+		return resp.Code
 	case *txn.ListResponse:
 		return resp.Code
 	}

@@ -23,6 +23,8 @@ type KeyQuery struct {
 	// MinOffset is the offset below which the result must reflect all records. It may reflect later ones too.
 	MinOffset log.Offset
 	CountKeys bool
+	// SkipUndecided avoids the wait for transactions without a verdict, unless committed records lie behind them.
+	SkipUndecided bool
 }
 
 // A KeyResult is the response to a [KeyQuery].
@@ -45,7 +47,7 @@ func (r *Router) LookUpKeys(ctx context.Context, topic string, id partition.ID, 
 	for i := range pending {
 		pending[i] = i
 	}
-	req := keylookup.Request{ID: id, MinOffset: q.MinOffset, CountKeys: q.CountKeys}
+	req := keylookup.Request{ID: id, MinOffset: q.MinOffset, CountKeys: q.CountKeys, SkipUndecided: q.SkipUndecided}
 	for limit := keylookup.MaxKeys; len(pending) > 0 || req.CountKeys; req.CountKeys = false {
 		req.Keys = keysOfNextRequest(q.Keys, pending[:min(len(pending), limit)])
 		resp, err := r.sendKeyLookup(ctx, topic, req)

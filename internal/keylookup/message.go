@@ -18,6 +18,8 @@ const (
 	HighWatermark log.Offset = -1
 
 	maxHeaders = 1 << 24 // earlier releases had no limit for a record
+
+	skipUndecidedField = 1
 )
 
 // A Request asks a leader for the latest committed records of some keys.
@@ -27,6 +29,10 @@ type Request struct {
 	MinOffset log.Offset
 	CountKeys bool
 	Keys      [][]byte
+
+	// SkipUndecided lets the leader ignore the transactions without a verdict below MinOffset (rule T20 of package
+	// txn). An earlier release waits for them.
+	SkipUndecided bool
 }
 
 // Encode appends m to w.
@@ -38,6 +44,9 @@ func (m *Request) Encode(w *wire.Writer) {
 	for _, key := range m.Keys {
 		w.Blob(key)
 	}
+	if m.SkipUndecided {
+		w.Field(skipUndecidedField, func(w *wire.Writer) { w.Bool(true) })
+	}
 }
 
 // DecodeRequest is the inverse of [Request.Encode]. The keys alias head.
@@ -45,7 +54,12 @@ func DecodeRequest(head []byte) (Request, error) {
 	r := wire.NewReader(head)
 	m := Request{ID: partition.DecodeID(r), MinOffset: log.Offset(r.Int64()), CountKeys: r.Bool()}
 	m.Keys = wire.List(r, MaxKeys, 1, func() []byte { return r.Blob(math.MaxInt32) })
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == skipUndecidedField {
+			m.SkipUndecided = r.Bool()
+		}
+	})
+	return m, err
 }
 
 // A Response answers a [Request].

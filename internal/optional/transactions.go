@@ -18,3 +18,8 @@ type MarkerBatching interface {
 type OrphanResolver interface {
 	ResolveOrphan(ctx context.Context, req txn.OrphanRequest) (txn.ResolveResponse, error)
 }
+
+// A VerdictChecker is a node.TransactionCoordinators that can ask whether an open transaction has committed.
+type VerdictChecker interface {
+	CheckVerdict(ctx context.Context, req txn.VerdictRequest) (txn.VerdictResponse, error)
+}

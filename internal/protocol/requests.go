@@ -52,6 +52,8 @@ var (
 	FindMaxTime = declareMethod(63, "FindMaxTime", partition.DecodeFindMaxTimeRequest, partition.DecodeFindTimeResponse)
 	// LookUpKeys returns the latest committed records of some keys. It is bulk traffic, although they travel in the head.
 	LookUpKeys = declareMethod(88, "LookUpKeys", keylookup.DecodeRequest, keylookup.DecodeResponse).markCarriesBatches()
+	// FindCommittedEnd returns how far a reader must read if it ignores the transactions without a verdict.
+	FindCommittedEnd = declareMethod(90, "FindCommittedEnd", decodeCommittedEndRequest, decodeCommittedEndResponse)
 	// DeleteBefore deletes the records below an offset.
 	DeleteBefore = declareMethod(42, "DeleteBefore", partition.DecodeDeleteBeforeRequest, partition.DecodeDeleteBeforeResponse)
 	// Repair lists the damaged ranges of a sole replica, or replaces one by the batches in the request's Frame.Data.
@@ -161,6 +163,8 @@ var (
 	MarkTransaction = declareMethod(78, "MarkTransaction", txn.DecodeMarkRequest, txn.DecodeResponse)
 	// ResolveTransaction asks whether a participant is still to get a marker.
 	ResolveTransaction = declareMethod(79, "ResolveTransaction", txn.DecodeOrphanRequest, txn.DecodeResolveResponse)
+	// CheckVerdict asks whether an open transaction has committed.
+	CheckVerdict = declareMethod(91, "CheckVerdict", txn.DecodeVerdictRequest, txn.DecodeVerdictResponse)
 )
 
 // Envelope carries a client request that a broker makes for a user whom it has authenticated, as in Kafka's
@@ -169,5 +173,6 @@ var Envelope = declareMethod(84, "Envelope", decodeEnvelopeRequest, decodeEnvelo
 
 // ForBrokersOnly reports whether clients may not send frames of a kind.
 func ForBrokersOnly(k transport.Kind) bool {
-	return k < FirstClientKind || k == EnableTransactions.Kind || k == MarkTransaction.Kind || k == ResolveTransaction.Kind || k == Envelope.Kind
+	return k < FirstClientKind || k == EnableTransactions.Kind || k == MarkTransaction.Kind || k == ResolveTransaction.Kind ||
+		k == CheckVerdict.Kind || k == Envelope.Kind
 }

@@ -88,6 +88,14 @@
 //	   question, which covers a transaction that has not joined (T13). Neither event proves a death,
 //	   so other owners keep their timeouts.
 //
+// A read of the latest committed state does not wait for a dead owner.
+//
+//	T20 Such a read may stop at the oldest open transaction if only markers, aborted batches and open
+//	   transactions lie between that and the high watermark, and none of those has committed. After the read
+//	   has arrived, the leader asks each coordinator, which confirms that it has not been replaced, and owes no
+//	   commit marker. An earlier commit then has all its markers. So the leader finally confirms that it has
+//	   not been replaced either, and that the transactions are still open. In any other case, the read waits.
+//
 // Kafka clients that predate KIP-890 keep their epoch from one transaction to the next. A late End
 // or batch of such a client can reach its next transaction, and no broker can tell (KAFKA-17754).
 //
@@ -99,4 +107,5 @@
 //   - Members as owners (T18): member.go, and in package internal/coordinator owners.go
 //   - The limit on transactional IDs: limits.go
 //   - The owners of generated IDs (T11): principals.go
+//   - Reads that skip open transactions (T20): verdict.go, and in package replica/node transaction_undecided.go
 package txn

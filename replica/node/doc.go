@@ -54,6 +54,7 @@
 //   - The rate limit for moving replicas: copy_rate.go
 //   - Retention and compaction: cleanup.go
 //   - Lookups by key: key_lookup.go, key_index.go
+//   - Reads that ignore the transactions without a verdict: transaction_undecided.go
 //   - The reserve for a full disk: disk_reserve.go
 //   - Wrong clocks: timekeeper.go
 //   - Repair of a sole replica: repair_rewrite.go (from memory), repair_bitflip.go (from a checksum)

@@ -38,7 +38,7 @@ func (n *Node) HandleKeyLookup(ctx context.Context, req keylookup.Request) keylo
 			return keylookup.Response{Code: code}
 		}
 	}
-	if code := r.awaitStable(ctx, role, req.MinOffset); code != partition.OK {
+	if code := n.awaitStable(ctx, r, role, &req); code != partition.OK {
 		return keylookup.Response{Code: code}
 	}
 	reservation := fetchbudget.FromContext(ctx)
@@ -68,8 +68,9 @@ func hasStoredRecords(result keyindex.Result) bool {
 	return slices.ContainsFunc(result.Records, func(rec *log.Record) bool { return rec != nil && rec.Offset >= 0 })
 }
 
-// awaitStable waits until this leader knows the high watermark, and all records below minOffset are stable.
-func (r *Replica) awaitStable(ctx context.Context, role *local.Role, minOffset log.Offset) partition.Code {
+// awaitStable waits until this leader knows the high watermark, and all records that req needs are stable.
+func (n *Node) awaitStable(ctx context.Context, r *Replica, role *local.Role, req *keylookup.Request) partition.Code {
+	minOffset := req.MinOffset
 	if minOffset > r.Log.End() && r.Role() == role {
 		return partition.OutOfRange
 	}
@@ -79,6 +80,9 @@ func (r *Replica) awaitStable(ctx context.Context, role *local.Role, minOffset l
 	err := leader.wait(ctx, role.Begin, true)
 	if minOffset == keylookup.HighWatermark {
 		minOffset = r.HighWatermark()
+	}
+	if err == nil && req.SkipUndecided {
+		minOffset, err = n.awaitCommittedEnd(ctx, r, role, minOffset)
 	}
 	if err == nil {
 		err = leader.wait(ctx, minOffset, false)

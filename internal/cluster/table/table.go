@@ -68,8 +68,8 @@ func (t *Table) Close() {
 	<-t.stopped
 }
 
-// Sync waits until the table reflects everything that was committed before the call. That may lie
-// behind an open transaction, so Sync waits for those too.
+// Sync waits until the table reflects everything that was committed before the call. It waits for an
+// open transaction only if that has committed, or committed records lie behind it.
 func (t *Table) Sync(ctx context.Context) error {
 	if err := cluster.AwaitBufferedOutput(ctx, t.name); err != nil {
 		return err
@@ -81,25 +81,13 @@ func (t *Table) Sync(ctx context.Context) error {
 func (t *Table) syncTo(ctx context.Context, end func(partition.InfoResponse) log.Offset) error {
 	for {
 		clusterID := t.router.View.Cluster()
-		topic, goals, err := t.currentBounds(ctx, end)
+		topic, infos, err := t.currentBounds(ctx)
 		if errors.Is(err, partition.TopicDeleted) {
 			continue
 		} else if err != nil {
 			return err
 		}
-		reached := false
-		err = t.await(ctx, clusterID, topic, func(s status) (stop bool) {
-			if s.topic != topic || len(s.partitions) < len(goals) {
-				return false
-			}
-			reached = true
-			for i, goal := range goals {
-				if p := s.partitions[i]; !p.covers(goal) {
-					reached, stop = false, stop || p.epoch > goal.epoch // a new leader may have a shorter log
-				}
-			}
-			return stop || reached
-		})
+		reached, err := t.awaitGoal(ctx, clusterID, newSyncGoal(topic, infos, end))
 		if reached || err != nil {
 			return err
 		}
@@ -110,20 +98,18 @@ func (p progress) covers(goal progress) bool {
 	return p.epoch >= goal.epoch && p.start >= goal.start && p.position >= goal.position
 }
 
-// currentBounds returns the topic's ID, and the progress of a table that is up to date.
-func (t *Table) currentBounds(ctx context.Context, end func(partition.InfoResponse) log.Offset) (partition.UUID, []progress, error) {
+// currentBounds returns the topic's ID, and the offsets of its partitions.
+func (t *Table) currentBounds(ctx context.Context) (partition.UUID, []partition.InfoResponse, error) {
 	var topic partition.Topic
 	err := t.syncMetadata(ctx)
 	if err == nil {
 		topic, err = t.router.Find(ctx, t.name)
 	}
-	goals := make([]progress, len(topic.Partitions))
-	for i := 0; i < len(goals) && err == nil; i++ {
-		var info partition.InfoResponse
-		info, err = t.leaderInfo(ctx, partition.ID{Topic: topic.ID, Partition: partition.PartitionID(i)})
-		goals[i] = progress{info.Start, end(info), info.Epoch}
+	infos := make([]partition.InfoResponse, len(topic.Partitions))
+	for i := 0; i < len(infos) && err == nil; i++ {
+		infos[i], err = t.leaderInfo(ctx, partition.ID{Topic: topic.ID, Partition: partition.PartitionID(i)})
 	}
-	return topic.ID, goals, err
+	return topic.ID, infos, err
 }
 
 // syncMetadata waits until the client's metadata is current, and the topic does not await a restore.
@@ -162,7 +148,7 @@ func (t *Table) Wait(ctx context.Context, id partition.ID, offset log.Offset, ep
 	goal := progress{position: offset + 1, epoch: epoch}
 	for verified := false; ; verified = true {
 		reached := false
-		err := t.await(ctx, t.router.View.Cluster(), id.Topic, func(s status) (stop bool) {
+		err := t.await(ctx, t.router.View.Cluster(), id.Topic, nil, func(s status) (stop bool) {
 			if s.topic != id.Topic || int(id.Partition) >= len(s.partitions) {
 				return false
 			}
@@ -201,8 +187,9 @@ func (t *Table) isInRestoreGap(ctx context.Context, id partition.ID, offset, sta
 }
 
 // await waits until stop returns true for the table's status in the given cluster, or until the
-// client's metadata lacks the topic or is that of another cluster.
-func (t *Table) await(ctx context.Context, clusterID, topic partition.UUID, stop func(status) bool) error {
+// client's metadata lacks the topic or is that of another cluster. recheck, which may be nil, signals
+// that stop may have another result for the same status.
+func (t *Table) await(ctx context.Context, clusterID, topic partition.UUID, recheck <-chan struct{}, stop func(status) bool) error {
 	for {
 		_, metadataChanged := t.router.View.Changed()
 		s := t.currentStatus()
@@ -216,6 +203,7 @@ func (t *Table) await(ctx context.Context, clusterID, topic partition.UUID, stop
 		select {
 		case <-s.changed:
 		case <-metadataChanged:
+		case <-recheck:
 		case <-ctx.Done():
 			return t.router.Explain(ctx, context.Cause(ctx), t.dependencies())
 		}

@@ -199,7 +199,9 @@ func abortTransaction(f *fixture) {
 		ResolveRequest: txn.ResolveRequest{ProducerID: tx.producer.ID, Participant: participant},
 		MayBeUnjoined:  true, Name: tx.name, Epoch: tx.producer.Epoch,
 	}).Owed)
+	f.expect(!call(f, protocol.CheckVerdict, txn.VerdictRequest{Producer: tx.producer}).Committing)
 	state, _ := f.router.View.State(f.queue)
+	call(f, protocol.FindCommittedEnd, protocol.CommittedEndRequest{ID: f.queue, Epoch: state.Epoch})
 	call(f, protocol.MarkTransaction, txn.MarkRequest{
 		Participant: participant, Epoch: state.Epoch,
 		Marker: log.Marker{ProducerID: tx.producer.ID, ProducerEpoch: tx.producer.Epoch, Serial: tx.serial},

@@ -140,6 +140,7 @@ var samsaRows = []row{
 	{"samsa.FindTime", queryLeader, nil},
 	{"samsa.FindMaxTime", queryLeader, nil},
 	{"samsa.LookUpKeys", queryLeader, nil},
+	{"samsa.FindCommittedEnd", abortTransaction, nil},
 	{"samsa.Repair that lists damage", queryLeader, nil},
 	{"samsa.DeleteBefore", deleteBefore, exemptions{transactions: savesProducers}},
 
@@ -170,6 +171,7 @@ var samsaRows = []row{
 	{"samsa.ListTransactions of one ID", abortTransaction, nil},
 	// Not fixed: without a name, it searches all IDs. That has no row, because their order is random.
 	{"samsa.ResolveTransaction with a name", abortTransaction, nil},
+	{"samsa.CheckVerdict", abortTransaction, nil},
 	{"samsa.MarkTransaction", abortTransaction, nil},
 	{"samsa.AbortTransaction", abortTransaction, nil},
 	{"samsa.HoldCommits", holdCommits, nil},

@@ -71,6 +71,14 @@ func (b *Binding) AwaitIndex(ctx context.Context) {
 
 // scan visits the committed records of a partition below end, or all of them if end is -1.
 func (b *Binding) scan(ctx context.Context, t partition.Topic, p samsa.PartitionID, end samsa.Offset, visit func(samsa.Record)) error {
+	return b.scanWhile(ctx, t, p, end, func(rec samsa.Record) bool {
+		visit(rec)
+		return true
+	})
+}
+
+// scanWhile is like scan, but stops once visit returns false.
+func (b *Binding) scanWhile(ctx context.Context, t partition.Topic, p samsa.PartitionID, end samsa.Offset, visit func(samsa.Record) bool) error {
 	part := b.client.Topic(t.Config.Name).Partition(p)
 	start, _, err := part.Bounds(ctx)
 	if err != nil {
@@ -80,7 +88,9 @@ func (b *Binding) scan(ctx context.Context, t partition.Topic, p samsa.Partition
 		if err != nil {
 			return err
 		}
-		visit(rec)
+		if !visit(rec) {
+			break
+		}
 	}
 	if _, exists := b.router.View.TopicByID(t.ID); !exists { // the records may be those of a new topic with its name
 		return fmt.Errorf("topic %q: %w", t.Config.Name, samsa.ErrUnknownTopic)

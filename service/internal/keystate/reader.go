@@ -129,7 +129,7 @@ func (r *Reader) claimedPartitions(ctx context.Context, b *Binding, ids topicIDs
 		return cached.partitions, nil
 	}
 	next := &route{topics: ids}
-	switch c, _, err := b.readOwnerTopic(ctx, -1); {
+	switch c, err := b.readFirstClaim(ctx); {
 	case errors.Is(err, samsa.ErrDenied):
 	case errors.Is(err, samsa.ErrUnknownTopic):
 		return 0, nil
@@ -142,6 +142,16 @@ func (r *Reader) claimedPartitions(ctx context.Context, b *Binding, ids topicIDs
 	}
 	r.route.Store(next)
 	return next.partitions, nil
+}
+
+// readFirstClaim reads the owner topic up to the first claim for its ID, which fixes the route. The marks behind
+// that claim may be in an open transaction.
+func (b *Binding) readFirstClaim(ctx context.Context) (c *claim, err error) {
+	err = b.scanWhile(ctx, b.owner, 0, -1, func(rec samsa.Record) bool {
+		c = nextClaim(c, rec.Value)
+		return c == nil || c.OwnerID != b.owner.ID.String()
+	})
+	return c, err
 }
 
 // readKey returns the record of a key from its home. Without a claim, the topic's writers may use any partitioner, so
@@ -180,7 +190,7 @@ func (r *Reader) readPartition(ctx context.Context, b *Binding, p samsa.Partitio
 		return r.scans.read(ctx, b, p, key)
 	}
 	r.scans.dropAll()
-	query := cluster.KeyQuery{Keys: [][]byte{[]byte(key)}, MinOffset: cluster.HighWatermark}
+	query := cluster.KeyQuery{Keys: [][]byte{[]byte(key)}, MinOffset: cluster.HighWatermark, SkipUndecided: true}
 	result, err := b.lookUp(ctx, p, query)
 	if err != nil {
 		return samsa.Record{}, err

@@ -107,7 +107,7 @@ type location struct {
 	offset samsa.Offset
 }
 
-// locate reads the partition up to its high watermark, and returns the location of a key.
+// locate reads the committed records of the partition, and returns the location of a key.
 func (s *partitionScan) locate(ctx context.Context, id partition.ID, key string) (location, error) {
 	earlier := s.started.Load()
 	select {
@@ -121,7 +121,8 @@ func (s *partitionScan) locate(ctx context.Context, id partition.ID, key string)
 		s.completed = 0 // a failure may leave the store incomplete
 		s.tail.ID = id
 		s.tail.MaxMissed = log.Offset(s.store.keys / 8) // a deleted key only wastes memory; see partitionScans.read
-		if _, err := s.tail.Update(ctx, logread.HighWatermark, s.discard, s.apply); err != nil {
+		end := func(info partition.InfoResponse) log.Offset { return s.tail.Router.CommittedEnd(ctx, id, info) }
+		if _, err := s.tail.Update(ctx, end, s.discard, s.apply); err != nil {
 			return location{}, err
 		}
 		s.completed = number

@@ -1,0 +1,45 @@
+package permissions
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/transactor/txtest"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service"
+)
+
+func TestReadsSkipAnOpenTransactionWithOnlyReadOnTheirTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, samsatest.Config{Brokers: 3})
+		f.grant(onTopic(samsa.ACLRead, "wages"))
+		wage := func(value string) samsa.Record {
+			return samsa.Record{Topic: "wages", Key: []byte("ann"), Value: []byte(value)}
+		}
+		require.NoError(t, txtest.Begin(t, f.root, samsa.TransactorConfig{}, wage("1")).Commit())
+		txtest.Begin(t, f.root, samsa.TransactorConfig{ID: "payroll"}, wage("2"))
+
+		ctx, cancel := context.WithTimeout(f.ctx, time.Second)
+		defer cancel()
+		app, err := service.Open(ctx, service.Config{Client: f.alice, Logger: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		defer func() { _ = app.Close() }()
+		value, _, err := service.JSONState[int]("wages").Get(ctx, app, "ann")
+		require.NoError(t, err)
+		require.Equal(t, 1, value)
+
+		table, err := samsa.JSON[int]("wages").OpenTable(ctx, f.alice)
+		require.NoError(t, err)
+		defer table.Close()
+		require.NoError(t, table.Sync(ctx))
+		value, _, err = table.Get("ann")
+		require.NoError(t, err)
+		require.Equal(t, 1, value)
+	})
+}
