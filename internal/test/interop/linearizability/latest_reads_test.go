@@ -101,9 +101,9 @@ func (w *workload) keepReading(register string, read func(context.Context) (int,
 }
 
 // claimState runs a handler for a moment, so that readers of the state need no controller.
-func (w *workload) claimState() {
+func (w *workload) claimState(state service.State[int]) {
 	app := w.openApp(w.writer)
-	service.HandleState(app, "totals", orders, totals, func(context.Context, string, *int) error { return nil })
+	service.HandleState(app, state.Codec.Name, orders, state, func(context.Context, string, *int) error { return nil })
 	ctx, cancel := context.WithTimeout(w.ctx, 5*time.Second)
 	defer cancel()
 	require.NoError(w.t, app.Run(ctx))
@@ -119,24 +119,32 @@ func (w *workload) writeState() {
 	}, registerGet, registerSync, registerLatestInfo)
 }
 
+// readsOf returns the ways to read Ann's latest value in a state, by their register.
+func (w *workload) readsOf(app *service.App, state service.State[int]) map[string]func(context.Context) (int, error) {
+	table, err := state.Table(w.ctx, app)
+	require.NoError(w.t, err)
+	return map[string]func(context.Context) (int, error){
+		registerGet: func(ctx context.Context) (int, error) {
+			value, _, err := state.Get(ctx, app, "ann")
+			return value, err
+		},
+		registerSync: func(ctx context.Context) (int, error) {
+			if err := table.Sync(ctx); err != nil {
+				return 0, err
+			}
+			value, _, err := table.Get("ann")
+			return value, err
+		},
+	}
+}
+
 // readState must precede writeState.
 func (w *workload) readState(client *samsa.Client) {
-	app := w.openApp(client)
-	table, err := totals.Table(w.ctx, app)
-	require.NoError(w.t, err)
+	reads := w.readsOf(w.openApp(client), totals)
 	_, first, err := unexported.Router(client).LatestInfo(w.ctx, "totals", 0)
 	require.NoError(w.t, err)
-	w.keepReading(registerGet, func(ctx context.Context) (int, error) {
-		value, _, err := totals.Get(ctx, app, "ann")
-		return value, err
-	})
-	w.keepReading(registerSync, func(ctx context.Context) (int, error) {
-		if err := table.Sync(ctx); err != nil {
-			return 0, err
-		}
-		value, _, err := table.Get("ann")
-		return value, err
-	})
+	w.keepReading(registerGet, reads[registerGet])
+	w.keepReading(registerSync, reads[registerSync])
 	w.keepReading(registerLatestInfo, func(ctx context.Context) (int, error) {
 		_, info, err := unexported.Router(client).LatestInfo(ctx, "totals", 0)
 		return int(info.HighWatermark - first.HighWatermark), err
@@ -240,7 +248,8 @@ func recordLatestReads(t *testing.T, seed uint64, history *registerHistory) {
 	defer w.running.Wait()
 	defer stop()
 	w.writer = w.dial(0)
-	w.claimState()
+	w.claimState(totals)
+	w.claimState(balances)
 	w.fillTasks()
 	var assignments atomic.Int64
 	for zone := samsa.BrokerID(1); int(zone) <= len(w.brokers); zone++ {
@@ -249,11 +258,13 @@ func recordLatestReads(t *testing.T, seed uint64, history *registerHistory) {
 			client = w.dial(zone)
 		}
 		w.readState(client)
+		w.readBalances(client)
 		w.readOffsets(client)
 		w.keepReading(registerJobs, func(ctx context.Context) (int, error) { return countJobs(ctx, client) })
 		w.consumeSlowly(client, &assignments)
 	}
 	w.writeState()
+	w.writeBalances(seed)
 	w.writeOffsets()
 	w.writeJobs()
 	for range faultsPerSeed {
@@ -262,7 +273,8 @@ func recordLatestReads(t *testing.T, seed uint64, history *registerHistory) {
 }
 
 // TestLatestReadsAreLinearizable checks the reads that promise the latest committed state, and the leases of
-// members and brokers, while leaders are replaced without their knowledge (rules L1 to L4).
+// members and brokers, while leaders are replaced without their knowledge (rules L1 to L4), and
+// writers are killed in their transactions (rule T20).
 func TestLatestReadsAreLinearizable(t *testing.T) {
 	sample.Seeds(t, 1, 4, func(t *testing.T, seed uint64) {
 		history := new(registerHistory)
@@ -270,7 +282,10 @@ func TestLatestReadsAreLinearizable(t *testing.T) {
 		for _, register := range history.violations() {
 			t.Errorf("the history violates %s: it is not linearizable, and a replay may need several runs", strings.Fields(register)[0])
 		}
-		for _, register := range []string{registerGet, registerSync, registerLatestInfo, registerDescribe, registerFetch, registerJobs} {
+		for _, register := range []string{
+			registerGet, registerSync, registerGetAfterKills, registerSyncAfterKills,
+			registerLatestInfo, registerDescribe, registerFetch, registerJobs,
+		} {
 			require.Greater(t, history.valuesRead(register), 2, "values that %s has returned", register)
 		}
 		require.Positive(t, history.valuesRead(memberLeaseOf(0)))

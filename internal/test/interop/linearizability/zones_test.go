@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -31,7 +32,14 @@ type site struct {
 	cutOff  atomic.Int32 // the broker whose zone is cut off, or 0
 	stuck   atomic.Int32 // the broker that gets no metadata, or 0
 	refused atomic.Int32 // the broker that refuses the calls of zone 0 and of opaque brokers, or 0
+
+	interceptors sync.Map // by transport.Kind
 }
+
+// An interceptor precedes each request of a dialed client or an opaque broker. It may delay it, or make it fail.
+type interceptor func(ctx context.Context, to transport.Addr, req transport.Frame) error
+
+func (s *site) intercept(kind transport.Kind, i interceptor) { s.interceptors.Store(kind, i) }
 
 func addrOf(id samsa.BrokerID) transport.Addr { return transport.Addr(fmt.Sprint("broker-", id)) }
 
@@ -94,6 +102,11 @@ type zoneNode struct {
 func (n zoneNode) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
 	if n.zone == 0 && to == addrOf(samsa.BrokerID(n.site.refused.Load())) {
 		return transport.Frame{}, transport.ErrRefused
+	}
+	if i, ok := n.site.interceptors.Load(req.Kind); ok {
+		if err := i.(interceptor)(ctx, to, req); err != nil {
+			return transport.Frame{}, err
+		}
 	}
 	if !n.isSeparatedFrom(to) {
 		if resp, err := n.Node.Call(ctx, to, req); !n.isSeparatedFrom(to) {
