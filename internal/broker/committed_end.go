@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// This file serves the requests of rule T20 of package txn.
+// This file serves the requests of rule T19 of package txn.
 
 var _ optional.VerdictChecker = (*cluster.Router)(nil)
 

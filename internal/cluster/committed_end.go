@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// This file has the requests of rule T20 of package txn.
+// This file has the requests of rule T19 of package txn.
 
 // committedEndBackoff is the pause before a leader is asked again. It has usually waited itself.
 const committedEndBackoff = 100 * time.Millisecond

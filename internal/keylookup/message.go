@@ -30,7 +30,7 @@ type Request struct {
 	CountKeys bool
 	Keys      [][]byte
 
-	// SkipUndecided lets the leader ignore the transactions without a verdict below MinOffset (rule T20 of package
+	// SkipUndecided lets the leader ignore the transactions without a verdict below MinOffset (rule T19 of package
 	// txn). An earlier release waits for them.
 	SkipUndecided bool
 }

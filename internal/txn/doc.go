@@ -90,7 +90,7 @@
 //
 // A read of the latest committed state does not wait for a dead owner.
 //
-//	T20 Such a read may stop at the oldest open transaction if only markers, aborted batches and open
+//	T19 Such a read may stop at the oldest open transaction if only markers, aborted batches and open
 //	   transactions lie between that and the high watermark, and none of those has committed. After the read
 //	   has arrived, the leader asks each coordinator, which confirms that it has not been replaced, and owes no
 //	   commit marker. An earlier commit then has all its markers. So the leader finally confirms that it has
@@ -107,5 +107,5 @@
 //   - Members as owners (T18): member.go, and in package internal/coordinator owners.go
 //   - The limit on transactional IDs: limits.go
 //   - The owners of generated IDs (T11): principals.go
-//   - Reads that skip open transactions (T20): verdict.go, and in package replica/node transaction_undecided.go
+//   - Reads that skip open transactions (T19): verdict.go, and in package replica/node transaction_undecided.go
 package txn

@@ -7,7 +7,7 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// This file has the coordinator's part of rule T20.
+// This file has the coordinator's part of rule T19.
 
 // VerdictCheckInterval is how long a transaction is open before a read asks for its verdict, and how
 // often that is repeated while reads must wait. Most transactions end sooner.

@@ -16,7 +16,7 @@ import (
 )
 
 // This file lets a read of the latest committed state ignore the transactions without a verdict
-// (rule T20 of package txn).
+// (rule T19 of package txn).
 
 const (
 	// maxVerdictRequests limits the concurrent requests of one check.

@@ -54,7 +54,7 @@ func (t *Table) awaitGoal(ctx context.Context, clusterID partition.UUID, g *sync
 }
 
 // skipUndecided lowers g, in the background, in each partition where it is held up only by transactions
-// without a verdict (rule T20 of package txn).
+// without a verdict (rule T19 of package txn).
 func (t *Table) skipUndecided(ctx context.Context, g *syncGoal) {
 	s := t.currentStatus()
 	for p, info := range g.infos {

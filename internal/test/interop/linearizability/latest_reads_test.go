@@ -274,7 +274,7 @@ func recordLatestReads(t *testing.T, seed uint64, history *registerHistory) {
 
 // TestLatestReadsAreLinearizable checks the reads that promise the latest committed state, and the leases of
 // members and brokers, while leaders are replaced without their knowledge (rules L1 to L4), and
-// writers are killed in their transactions (rule T20).
+// writers are killed in their transactions (rule T19).
 func TestLatestReadsAreLinearizable(t *testing.T) {
 	sample.Seeds(t, 1, 4, func(t *testing.T, seed uint64) {
 		history := new(registerHistory)

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The tests in this file check rule T20 of package txn, each with one interleaving.
+// The tests in this file check rule T19 of package txn, each with one interleaving.
 
 // A stateFixture has a state in which Ann's value is 1. The controller coordinates all transactions, and
 // another broker leads the state.
