@@ -58,6 +58,7 @@ type fetchClock struct {
 	time.Time
 	requests int64 // sent so far
 	remote   bool
+	copying  bool // the full loop is reserved for copies
 }
 
 // isQuietSince reports whether an earlier update still counts, although partitionIdleTimeout may have passed.
@@ -99,6 +100,8 @@ func (p *partitionActivityTracker) recordUpdate(now fetchClock) {
 // preferredFetchKind returns the fetch kind that suits the partition's recent activity.
 func (p *partitionActivityTracker) preferredFetchKind(now fetchClock) FetchKind {
 	switch {
+	case now.copying:
+		return Incremental
 	case p.kind == Full && p.updates > 0 && now.isQuietSince(p.since):
 		return Full
 	case p.kind == Full && now.Sub(p.since.Time) >= partitionIdleTimeout, p.kind == Incremental && p.updates < minUpdatesForFullFetch:

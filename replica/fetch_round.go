@@ -108,6 +108,7 @@ func (s *FetchScheduler[C]) beginFullFetch(now time.Time, r *FetchRound[C]) bool
 		}
 	})
 	s.full.listIn(r)
+	s.copying = s.copying && s.full.len() > 0
 	return s.full.len() > 0
 }
 
@@ -116,6 +117,9 @@ func (s *FetchScheduler[C]) beginFullFetch(now time.Time, r *FetchRound[C]) bool
 // incremental fetches.
 func (s *FetchScheduler[C]) beginIncrementalFetch(now time.Time, r *FetchRound[C]) bool {
 	s.full.removeIdle(s.clock(now), func(m *ScheduledReplica[C]) { s.incremental.add(s.clock(now), m) })
+	if s.copying {
+		s.incremental.rotateAwaiting()
+	}
 	s.incremental.listIn(r)
 	return s.incremental.len() > 0
 }
@@ -132,6 +136,7 @@ func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.Broke
 		s.addToFetchSession(r, &actions)
 	}
 	r.Asks = slices.DeleteFunc(r.Asks, func(a FetchRoundPartition[C]) bool { return !a.Wants })
+	hasCopy := r.Lane == Full && s.listCopiesLast(r)
 	parts := r.Request.Partitions[:0]
 	for i := range r.Asks {
 		parts = append(parts, r.Asks[i].Part)
@@ -146,6 +151,9 @@ func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.Broke
 		wait = min(wait, maxWaitWithOmittedPartitions)
 	}
 	r.Request.MaxWaitMs, r.Request.MinBytes, r.Request.MaxBytes = int32(wait/time.Millisecond), 1, s.cfg.MaxBytes
+	if hasCopy {
+		r.Request.MinBytes = 0
+	}
 	if r.Lane == Incremental {
 		r.Request.Cold = true
 		r.Request.After = s.incremental.beginFetch()
@@ -218,6 +226,7 @@ func (s *FetchScheduler[C]) handleFullFetchResponse(r *FetchRound[C], resp *Fetc
 		a, result := &r.Asks[i], &resp.Partitions[i]
 		if m := a.scheduledReplica; !m.removed && m.sequence == a.Sequence {
 			m.leaderStart = result.Start
+			m.recordLeaderEnd(result)
 			a.At, a.responseCodeOK = i, result.Code == partition.OK
 			accepted = append(accepted, *a)
 		}

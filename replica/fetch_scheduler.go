@@ -48,6 +48,10 @@ import (
 //  7. A partition uses full fetches if it needs to fetch even when idle: it is backing off or
 //     stopped, is not in the ISR, still has records that the leader has deleted, or its last ack
 //     may have been lost.
+//  8. A copy is a replica that is out of sync and has a backlog. While there is one, the in-sync
+//     partitions use incremental fetches however active they are, so that their records do not
+//     share its responses. Those that have yet to move are listed before it. A full fetch that may
+//     include a copy has a MinBytes of 0, and the caller should lower its MaxBytes to suit the link.
 //
 // Calls return [FetchActions] for the caller to execute. The caller runs each started loop as
 // follows:
@@ -71,6 +75,9 @@ type FetchScheduler[C any] struct {
 	lastRequestSequence int64 // sequence number of the latest request
 	fullFetchImminent   bool  // the last full response had updates, so the next fetch follows at once and carries the acks
 
+	copying    bool      // the full loop is reserved for copies
+	lastCopyAt time.Time // start of the latest round with a copy
+
 	full        fullFetchSet[C]
 	incremental incrementalFetchSet[C]
 	acks        ackQueue[C]
@@ -87,7 +94,7 @@ type FetchSchedulerConfig struct {
 }
 
 func (s *FetchScheduler[C]) clock(now time.Time) fetchClock {
-	return fetchClock{now, s.lastRequestSequence, s.cfg.Remote}
+	return fetchClock{now, s.lastRequestSequence, s.cfg.Remote, s.copying}
 }
 
 // A ScheduledReplica is the scheduler's handle for a replica that follows the leader in one leader
@@ -97,6 +104,7 @@ type ScheduledReplica[C any] struct {
 	id               partition.ID
 	activity         partitionActivityTracker
 	leaderStart      log.Offset // the leader's log start in the last response
+	leaderEnd        log.Offset // the leader's log end in the last full response, or unknownOffset
 	sequence         int64      // sequence number of the latest request for this replica's records
 	canGoIncremental bool       // the replica may use incremental fetches once it is idle
 	removed          bool
@@ -127,7 +135,7 @@ func NewFetchScheduler[C any](cfg FetchSchedulerConfig) *FetchScheduler[C] {
 // Follow adds a replica that starts to follow the leader in a new epoch. It begins with full
 // fetches.
 func (s *FetchScheduler[C]) Follow(now time.Time, id partition.ID, c C) (*ScheduledReplica[C], FetchActions) {
-	m := &ScheduledReplica[C]{replica: c, id: id}
+	m := &ScheduledReplica[C]{replica: c, id: id, leaderEnd: unknownOffset}
 	s.full.add(s.clock(now), m)
 	var actions FetchActions
 	s.loops.wake(&actions, Full)

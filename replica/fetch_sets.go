@@ -115,6 +115,15 @@ func (s *incrementalFetchSet[C]) listIn(r *FetchRound[C]) {
 	r.addReplicas(s.awaiting)
 }
 
+// rotateAwaiting moves the first replica to be listed to the end. The last ones get no records if
+// the response reaches its size limit, and a response keeps the order of the request.
+func (s *incrementalFetchSet[C]) rotateAwaiting() {
+	if len(s.awaiting) > 1 {
+		first := s.awaiting[0]
+		s.awaiting = append(slices.Delete(s.awaiting, 0, 1), first)
+	}
+}
+
 func (s *incrementalFetchSet[C]) resetSession() {
 	s.lastSequence = 0
 	s.awaiting = s.awaiting[:0]

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/internal/catchup"
 )
 
 // fetcher fetches all the partitions that this broker follows from one leader. The scheduler in
@@ -28,6 +29,7 @@ type fetcher struct {
 	loops          [replica.Ack + 1]fetchLoop
 	flushWait      flushWait
 	adaptiveLimits pace.Pace     // request size and timeout, adapted to the link to the leader
+	copyPacer      catchup.Pacer // sizes the full fetches that copy a backlog
 	starved        partition.ID  // lags, but got no records from the last full fetch; zero if there is none
 	minTimeout     time.Duration // of full fetches; grows until that partition is served, whatever else arrives
 	lastPoll       *idle.Poll    // of the latest incremental fetch; nil if a full fetch has begun since

@@ -80,10 +80,12 @@ func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.FetchRoundParti
 		each(&r.plan.Asks[i])
 	}
 	f.mu.Lock()
-	f.unlockAndExecute(f.scheduler.BuildRequest(&r.plan, f.Epoch()))
+	actions := f.scheduler.BuildRequest(&r.plan, f.Epoch())
 	r.req = r.plan.Request
-	r.req.MaxBytes = min(r.req.MaxBytes, int32(f.loops[r.plan.Lane].limitsAtCallStart.Bytes()))
 	r.sentAt = time.Now()
+	f.copyPacer.Limit(r.sentAt, &r.req)
+	f.unlockAndExecute(actions)
+	r.req.MaxBytes = min(r.req.MaxBytes, int32(f.loops[r.plan.Lane].limitsAtCallStart.Bytes()))
 }
 
 // beginFetchRound begins a loop's next round, or returns nil if there is none. The caller must hold
@@ -142,6 +144,7 @@ func (f *fetcher) fetchAndApply(r *fetchRound) error {
 // them have an update.
 func (f *fetcher) reportResponseToScheduler(now time.Time, r *fetchRound, data [][]byte) {
 	f.mu.Lock()
+	f.copyPacer.Record(r.sentAt, now, &r.req, &r.resp, data)
 	actions := f.scheduler.HandleResponse(now, &r.plan, &r.resp)
 	var starved partition.ID // the same as before if possible, and otherwise the first
 	for i := range r.plan.Asks {
@@ -164,6 +167,9 @@ func (f *fetcher) reportResponseToScheduler(now time.Time, r *fetchRound, data [
 func (f *fetcher) endFetchRound(now time.Time, r *fetchRound, err error) time.Duration {
 	f.mu.Lock()
 	backoff, actions := f.scheduler.EndRound(now, &r.plan, err != nil)
+	if r.plan.Lane == replica.Full {
+		backoff = max(backoff, f.copyPacer.TakePause())
+	}
 	f.unlockAndExecute(actions)
 	return backoff
 }

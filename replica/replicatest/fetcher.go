@@ -6,6 +6,7 @@ import (
 
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/internal/catchup"
 )
 
 // A fetcher fetches all partitions for which its process follows one leader. A
@@ -15,6 +16,7 @@ type fetcher struct {
 	leader        partition.BrokerID
 	scheduler     *replica.FetchScheduler[*simReplica]
 	loops         [replica.Ack + 1]fetchLoop
+	copyPacer     catchup.Pacer
 	bypassNetwork bool // the next request bypasses the network; see deliverBypassingNetwork
 }
 
@@ -110,6 +112,7 @@ func (c *simReplica) handleFetchResponse(req *replica.FetchRoundPartition[*simRe
 // A fetchLoop is the state of a fetcher's loop for one [replica.FetchKind].
 type fetchLoop struct {
 	fetchRound         *replica.FetchRound[*simReplica]
+	sentAt             time.Time
 	inFlight           *rpcCall // nil if no request is in flight
 	scheduleGeneration int      // incremented whenever a round is scheduled, which cancels earlier scheduled rounds
 }
@@ -180,6 +183,8 @@ func (f *fetcher) runFetchRound(kind replica.FetchKind) {
 		f.endFetchRound(r, true)
 		return
 	}
+	loop.sentAt = f.p.w.clock()
+	f.copyPacer.Limit(loop.sentAt, &r.Request)
 	timeout := requestTimeout
 	if kind != replica.Ack {
 		timeout += fetchMaxWait
@@ -204,6 +209,7 @@ func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchR
 	if r.Lane != replica.Ack {
 		f.p.links.recordTransfer(f.leader, got.dataBytes())
 	}
+	f.copyPacer.Record(f.loops[r.Lane].sentAt, now, &r.Request, &got.resp, got.data)
 	actions := f.scheduler.HandleResponse(now, r, &got.resp)
 	for i := range r.Asks {
 		a := &r.Asks[i]
@@ -224,6 +230,9 @@ func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchR
 // endFetchRound reports the end of a round to the scheduler and schedules the loop's next round.
 func (f *fetcher) endFetchRound(r *replica.FetchRound[*simReplica], failed bool) {
 	wait, actions := f.scheduler.EndRound(f.p.w.clock(), r, failed)
+	if r.Lane == replica.Full {
+		wait = max(wait, f.copyPacer.TakePause())
+	}
 	f.scheduleFetchRound(r.Lane, wait)
 	f.runSchedulerActions(actions)
 }
