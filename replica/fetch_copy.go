@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -13,25 +14,37 @@ import (
 // bridges the gaps that a rate limit causes.
 const copyTimeout = 500 * time.Millisecond
 
-// recordLeaderEnd stores the leader's log end from a response, if the replica can fetch up to it.
-func (m *ScheduledReplica[C]) recordLeaderEnd(a *FetchAnswer) {
-	switch a.Code {
-	case partition.OK, partition.OutOfRange, partition.SnapshotRequired:
-		m.leaderEnd = a.End
+// A backlogTracker follows the leader's log end through the full responses for one replica. The zero
+// value has seen none.
+type backlogTracker struct {
+	known     bool
+	leaderEnd log.Offset // in the last response
+	// backlogEnd is the log end in the response before that. Newer records are no backlog, or a
+	// replica that has caught up would become a copy again by missing a single response, although
+	// producers already wait for it.
+	backlogEnd log.Offset
+}
+
+func (b *backlogTracker) record(a *FetchAnswer) {
+	switch {
+	case a.Code != partition.OK:
+		*b = backlogTracker{}
+	case b.known:
+		b.backlogEnd = b.leaderEnd
+		b.leaderEnd = a.End
 	default:
-		m.leaderEnd = 0
+		*b = backlogTracker{known: true, leaderEnd: a.End, backlogEnd: a.End}
 	}
 }
 
-// isCopy reports whether the replica is out of sync, and lacks records that the leader had at the
-// time of its last response.
+// isCopy reports whether the replica is out of sync and has a backlog.
 func (a *FetchRoundPartition[C]) isCopy() bool {
-	return !a.Cools && a.scheduledReplica.leaderEnd > a.Part.Fetch
+	return !a.Cools && a.scheduledReplica.backlog.backlogEnd > a.Part.Fetch
 }
 
 // mayBeCopy is like isCopy, but is also true if the leader has not reported its log end yet.
 func (a *FetchRoundPartition[C]) mayBeCopy() bool {
-	return a.isCopy() || (!a.Cools && a.scheduledReplica.leaderEnd == unknownOffset)
+	return a.isCopy() || (!a.Cools && !a.scheduledReplica.backlog.known)
 }
 
 // listCopiesLast moves the copies of a full fetch behind the other partitions, because the leader

@@ -103,8 +103,8 @@ type ScheduledReplica[C any] struct {
 	replica          C
 	id               partition.ID
 	activity         partitionActivityTracker
+	backlog          backlogTracker
 	leaderStart      log.Offset // the leader's log start in the last response
-	leaderEnd        log.Offset // the leader's log end in the last full response, or unknownOffset
 	sequence         int64      // sequence number of the latest request for this replica's records
 	canGoIncremental bool       // the replica may use incremental fetches once it is idle
 	removed          bool
@@ -135,7 +135,7 @@ func NewFetchScheduler[C any](cfg FetchSchedulerConfig) *FetchScheduler[C] {
 // Follow adds a replica that starts to follow the leader in a new epoch. It begins with full
 // fetches.
 func (s *FetchScheduler[C]) Follow(now time.Time, id partition.ID, c C) (*ScheduledReplica[C], FetchActions) {
-	m := &ScheduledReplica[C]{replica: c, id: id, leaderEnd: unknownOffset}
+	m := &ScheduledReplica[C]{replica: c, id: id}
 	s.full.add(s.clock(now), m)
 	var actions FetchActions
 	s.loops.wake(&actions, Full)

@@ -54,12 +54,12 @@ type Pacer struct {
 	untilProbe    int         // number of responses before the next probe
 	targetBytes   int         // bytes per request that keep the link busy
 	carriedBytes  int         // by how much whole batches fell short of the target; negative if they exceeded it
-	appendedBytes int         // estimate of the bytes that producers wrote between the last two responses
+	appendedBytes int         // written by producers between the last two responses with records
 	partitions    map[partition.ID]leaderLog
 
-	liveBytes         int       // received by incremental fetches since the last response
-	previousLiveBytes int       // likewise, between the last two responses
-	liveAt            time.Time // when the last of those arrived
+	liveBytes         int       // received by incremental fetches since the latest request was sent
+	previousLiveBytes int       // likewise, during the last request for records
+	liveAt            time.Time // when live records last arrived, in either loop
 	pause             time.Duration
 
 	maxBytes    int       // the limit of the latest request before the pacer lowered it
@@ -90,9 +90,10 @@ func (p *Pacer) Limit(now time.Time, req *replica.FetchRequest) {
 	}
 	isOutdated := !p.respondedAt.IsZero() && now.Sub(p.respondedAt) > measurementLifetime
 	if p.targetBytes == 0 || isOutdated {
-		*p = Pacer{targetBytes: initialBytes}
+		*p = Pacer{targetBytes: initialBytes, liveAt: p.liveAt}
 	}
 	p.respondedAt = time.Time{}
+	p.liveBytes = 0
 	p.maxBytes = int(req.MaxBytes)
 	req.MaxWaitMs = 0 // a wait would distort the measurement
 	if p.untilProbe == 0 {
@@ -125,14 +126,14 @@ func (p *Pacer) Record(sent, now time.Time, req *replica.FetchRequest, resp *rep
 		return
 	}
 	got := transfer{took: now.Sub(sent), bytes: size + p.liveBytes}
+	appended := p.recordLeaderLogs(now, req, resp, data)
 	if p.untilProbe == 0 {
 		p.recordProbe(got)
 	} else {
 		p.recordTransfer(got, size, now.Sub(p.liveAt) < liveTimeout)
-		p.recordAppends(resp, data)
-		p.previousLiveBytes = p.liveBytes
+		p.appendedBytes = 0
 	}
-	p.liveBytes = 0
+	p.appendedBytes += appended
 	p.respondedAt = now
 }
 
@@ -148,7 +149,7 @@ func (p *Pacer) recordProbe(got transfer) {
 // recordTransfer adapts the target to a response that had size bytes of the copy.
 func (p *Pacer) recordTransfer(got transfer, size int, isLive bool) {
 	p.untilProbe--
-	if pause := got.took / pauseDivisor; p.liveBytes > 0 && pause >= minPause {
+	if pause := got.took / pauseDivisor; isLive && pause >= minPause {
 		p.pause = min(pause, maxPause)
 	}
 	shortfall := p.backlogBytes() + p.appendedBytes - size
@@ -159,6 +160,7 @@ func (p *Pacer) recordTransfer(got transfer, size int, isLive bool) {
 		}
 	}
 	p.carriedBytes = min(max(shortfall, -p.targetBytes), p.targetBytes)
+	p.previousLiveBytes = p.liveBytes
 }
 
 // efficientBytes returns the size n at which a byte takes longer by slowdown than at maxBytes:
@@ -175,28 +177,40 @@ func (p *Pacer) efficientBytes(got transfer, slowdown float64) int {
 	return max(int(fixed/((1+slowdown)*fixed/float64(p.maxBytes)+slowdown*perByte)), minBytes)
 }
 
-// recordAppends estimates how much the leader's logs have grown since the previous response.
-func (p *Pacer) recordAppends(resp *replica.FetchResponse, data [][]byte) {
+// recordLeaderLogs returns an estimate of the bytes by which the leader's logs have grown since the
+// previous response. It also detects the live records of replicas that have no backlog, but have yet
+// to join the ISR or to leave the full loop.
+func (p *Pacer) recordLeaderLogs(now time.Time, req *replica.FetchRequest, resp *replica.FetchResponse, data [][]byte) (appended int) {
 	previous := p.partitions
 	p.partitions = make(map[partition.ID]leaderLog, len(resp.Partitions))
-	p.appendedBytes = 0
 	for i := range resp.Partitions {
 		answer := &resp.Partitions[i]
 		if answer.Code != partition.OK {
 			continue
 		}
 		l, known := previous[answer.ID]
-		if len(data) > 0 {
-			if b, _, err := log.SplitBatch(data[i]); err == nil {
-				l.recordBytes = len(b) / max(int(b.Next()-b.First()), 1)
-			}
+		if len(data) > 0 && len(data[i]) > 0 {
+			l.recordBytes = averageRecordBytes(data[i])
 		}
-		if known {
-			p.appendedBytes += int(max(answer.End-l.end, 0)) * l.recordBytes
+		if known && answer.End > l.end {
+			appended += int(answer.End-l.end) * l.recordBytes
+			if req.Partitions[i].Fetch >= l.end {
+				p.liveAt = now
+			}
 		}
 		l.end = answer.End
 		p.partitions[answer.ID] = l
 	}
+	return appended
+}
+
+// averageRecordBytes returns the size per offset of the first batch, or 0 if that is invalid.
+func averageRecordBytes(batches []byte) int {
+	b, _, err := log.SplitBatch(batches)
+	if err != nil {
+		return 0
+	}
+	return len(b) / max(int(b.Next()-b.First()), 1)
 }
 
 // TakePause returns how long the full loop must wait before its next request. The live response
