@@ -14,8 +14,8 @@ import (
 // bridges the gaps that a rate limit causes.
 const copyTimeout = 500 * time.Millisecond
 
-// A backlogTracker follows the leader's log end through the full responses for one replica. The zero
-// value has seen none.
+// A backlogTracker follows the leader's log end through the full responses for a replica that is out
+// of sync. The zero value has seen none.
 type backlogTracker struct {
 	known     bool
 	leaderEnd log.Offset // in the last response
@@ -25,9 +25,9 @@ type backlogTracker struct {
 	backlogEnd log.Offset
 }
 
-func (b *backlogTracker) record(a *FetchAnswer) {
+func (b *backlogTracker) record(a *FetchAnswer, inSync bool) {
 	switch {
-	case a.Code != partition.OK:
+	case inSync, a.Code != partition.OK:
 		*b = backlogTracker{}
 	case b.known:
 		b.backlogEnd = b.leaderEnd
@@ -42,10 +42,12 @@ func (a *FetchRoundPartition[C]) isCopy() bool {
 	return !a.Cools && a.scheduledReplica.backlog.backlogEnd > a.Part.Fetch
 }
 
-// mayBeCopy is like isCopy, but is also true if the leader has not reported its log end yet.
-func (a *FetchRoundPartition[C]) mayBeCopy() bool {
-	return a.isCopy() || (!a.Cools && !a.scheduledReplica.backlog.known)
+// hasUnknownBacklog reports whether the replica is out of sync, and has yet to learn by how much.
+func (a *FetchRoundPartition[C]) hasUnknownBacklog() bool {
+	return !a.Cools && !a.scheduledReplica.backlog.known
 }
+
+func (a *FetchRoundPartition[C]) mayBeCopy() bool { return a.isCopy() || a.hasUnknownBacklog() }
 
 // listCopiesLast moves the copies of a full fetch behind the other partitions, because the leader
 // fills a response in order. It reports whether there may be any.
@@ -53,6 +55,11 @@ func (s *FetchScheduler[C]) listCopiesLast(r *FetchRound[C]) bool {
 	var copies []FetchRoundPartition[C]
 	for i := range r.Asks {
 		a := &r.Asks[i]
+		if a.hasUnknownBacklog() {
+			// The leader still compares the replica with the log end at which it left the ISR. It
+			// would take it for caught up, and make producers wait for the whole backlog.
+			a.Part.Throttled = true
+		}
 		if a.mayBeCopy() {
 			copies = append(copies, *a)
 		}

@@ -53,6 +53,16 @@ func TestFullFetchIsMarkedIfItMayIncludeACopy(t *testing.T) {
 	}
 }
 
+func TestOnlyTheFirstFetchOutOfSyncReleasesTheHighWatermark(t *testing.T) {
+	h := newSchedulerHarness(t, 1)
+	require.False(t, h.beginFetch(Full).Request.Partitions[0].Throttled)
+	h.runFullFetchWithLogEnd(partition.OK, 100)
+	h.replicasNeedingFullFetch[1] = true
+	require.True(t, h.beginFetch(Full).Request.Partitions[0].Throttled)
+	h.runFullFetchWithLogEnd(partition.OK, 100)
+	require.False(t, h.beginFetch(Full).Request.Partitions[0].Throttled, "it could never catch up with fast producers")
+}
+
 func TestCaughtUpReplicaMayMissOneResponse(t *testing.T) {
 	h := newSchedulerHarness(t, 1)
 	h.replicasNeedingFullFetch[1] = true

@@ -226,7 +226,7 @@ func (s *FetchScheduler[C]) handleFullFetchResponse(r *FetchRound[C], resp *Fetc
 		a, result := &r.Asks[i], &resp.Partitions[i]
 		if m := a.scheduledReplica; !m.removed && m.sequence == a.Sequence {
 			m.leaderStart = result.Start
-			m.backlog.record(result)
+			m.backlog.record(result, a.Cools)
 			a.At, a.responseCodeOK = i, result.Code == partition.OK
 			accepted = append(accepted, *a)
 		}

@@ -42,8 +42,9 @@ type (
 		// HighWatermark is the follower's high watermark. A leader with a higher one responds
 		// without waiting for records.
 		HighWatermark log.Offset
-		// Throttled means that a rate limit is slowing the follower's initial copy, so the leader
-		// must not hold back the high watermark for it.
+		// Throttled means that a rate limit is slowing the follower's initial copy, or that the
+		// follower may have a backlog of unknown size. The leader must not hold back the high watermark
+		// for it before it has reached the present log end.
 		Throttled bool
 		// Behind means that the follower's label still marks it as behind, so it must not join the
 		// ISR yet (rule R13).

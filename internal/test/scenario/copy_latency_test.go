@@ -109,6 +109,17 @@ func TestCopyDelaysLiveSendsByAboutOneBatch(t *testing.T) {
 	})
 }
 
+func TestReturningBrokerDoesNotDelaySendsToThePartitionThatItCopies(t *testing.T) {
+	withStatefulSet(t, nil, func(t *testing.T, s *statefulSet) {
+		require.NoError(t, s.client.TransferLeader(t.Context(), ordersTopic, 0, 1))
+		latencies := s.sendsDuring(samsa.Record{Topic: ordersTopic}, 100*time.Millisecond, func() {
+			s.restartWithBacklog(5 * time.Second)
+			s.awaitReady(3)
+		})
+		require.Less(t, latencies[len(latencies)-1], 500*time.Millisecond)
+	})
+}
+
 func TestCopyKeepsAnIdleLinkBusy(t *testing.T) {
 	for name, link := range map[string]copyLink{
 		"short link": {100e6, time.Millisecond},
