@@ -1,15 +1,14 @@
 package consume
 
 import (
-	"slices"
-
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/log"
 )
 
 // retainedBufferMultiplier times BufferBytes limits the buffered batches of paused partitions, and
-// separately the decompressed batches that Poll has only partly delivered. Both could be dropped
-// and recreated, but handlers pause a busy partition several times per batch, and should not
-// refetch or decompress the batch each time.
+// separately the decompressed batches that are only partly delivered, for paused partitions and for
+// the others. They could be dropped and recreated, but a batch takes several turns, and handlers pause
+// a busy partition several times per batch.
 const retainedBufferMultiplier = 4
 
 // recountBufferedBytes recomputes the bytes that count against BufferBytes. Paused partitions are
@@ -39,21 +38,70 @@ func (c *Consumer) addBufferedBytes(p *partitionState, bytes int) {
 	c.fetch.bufferedBytes += bytes
 }
 
-// openBatchReader starts decoding p's first batch for Poll. If other partitions hold too much
-// decompressed data, the newest of their readers are evicted first. The caller must hold mu.
-func (c *Consumer) openBatchReader(p *partitionState) {
-	held := 0
-	c.decompressedPartitions = slices.DeleteFunc(c.decompressedPartitions, func(other *partitionState) bool {
-		if other.reader == nil || other.removed || (held+other.decompressedBytes)/retainedBufferMultiplier > c.cfg.BufferBytes {
-			other.reader = nil
-			return true
-		}
-		held += other.decompressedBytes
-		return false
-	})
-	reader := dataReader(p.buffer[0])
-	p.reader, p.decompressedBytes = &reader, reader.AllocatedBytes()
-	if p.decompressedBytes > 0 {
-		c.decompressedPartitions = append(c.decompressedPartitions, p)
+// isShortBatch reports whether b is delivered within one turn if it is compressed.
+func isShortBatch(b log.Batch) bool { return b.Count() <= minTurnRecords }
+
+// mayOpenBatch reports whether there is memory to keep p's first batch decompressed between its turns.
+// If not, p waits until another partition has finished its batch. The caller must hold mu.
+func (c *Consumer) mayOpenBatch(p *partitionState) bool {
+	if p.reader != nil || c.decompressedBytes/retainedBufferMultiplier < c.cfg.BufferBytes {
+		return true
 	}
+	return p.buffer[0].Compression() == log.NoCompression || isShortBatch(p.buffer[0]) || c.turns.isLive(p)
+}
+
+// openBatchForLoop sets rb.reader. It decompresses the batch without holding mu.
+func (c *Consumer) openBatchForLoop(rb *readyBatch) {
+	reader := dataReader(rb.batch)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if rb.partition.generation != rb.partitionGeneration {
+		rb.reader = new(log.RecordReader) // the batch has been discarded
+		return
+	}
+	c.setBatchReader(rb.partition, reader)
+	rb.reader = rb.partition.reader
+}
+
+// setBatchReader keeps the reader of p's first batch until that is delivered. The caller must hold mu.
+func (c *Consumer) setBatchReader(p *partitionState, reader log.RecordReader) {
+	p.reader = &reader
+	p.decompressedBytes = reader.AllocatedBytes()
+	p.countedInPoll = 0
+	c.addDecompressedBytes(p, p.decompressedBytes)
+}
+
+// dropBatchReader releases p's reader, if it has one. The caller must hold mu.
+func (c *Consumer) dropBatchReader(p *partitionState) {
+	if p.reader != nil {
+		p.reader = nil
+		c.addDecompressedBytes(p, -p.decompressedBytes)
+	}
+}
+
+func (c *Consumer) addDecompressedBytes(p *partitionState, bytes int) {
+	if !p.suspended() { // otherwise recountDecompressedBytes has excluded p, or is about to
+		c.decompressedBytes += bytes
+	}
+}
+
+// recountDecompressedBytes recomputes c.decompressedBytes. Suspended partitions are excluded. If they
+// exceed their own limit, their readers are evicted. The caller must hold mu.
+func (c *Consumer) recountDecompressedBytes() {
+	active, suspended := 0, 0
+	for _, p := range c.partitions {
+		switch {
+		case p.reader == nil:
+		case !p.suspended():
+			active += p.decompressedBytes
+		case (suspended+p.decompressedBytes)/retainedBufferMultiplier > c.cfg.BufferBytes:
+			p.reader = nil
+		default:
+			suspended += p.decompressedBytes
+		}
+	}
+	if active < c.decompressedBytes {
+		chans.Notify(c.wakeDelivery) // see mayOpenBatch
+	}
+	c.decompressedBytes = active
 }

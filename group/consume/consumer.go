@@ -58,8 +58,9 @@ type Consumer struct {
 	panicErr               error             // of the first callback that has panicked; returned by all later requests
 	panicReported          bool              // the application has received panicErr
 	partitions             []*partitionState // all partitions being read, in the order of their assignment
-	readyQueue             partitionQueue    // partitions with buffered records, in delivery order
-	decompressedPartitions []*partitionState // partitions whose reader may hold a decompressed batch
+	turns                  turnScheduler
+	polls                  int // number of the latest Poll
+	decompressedBytes      int // held by the readers of the partitions that are not suspended
 	fetch                  fetchState
 	resolvingStartOffsets  bool
 	timeouts               struct{ commit, fetchOffsets, leaderLookup, external adaptiveTimeout } // one per kind of call
@@ -100,7 +101,7 @@ func New(cfg Config, cluster Cluster) (*Consumer, error) {
 	c.fetch.minFetchSessionPartitions = minFetchSessionPartitions
 	c.fetch.idleWait = idleWait
 	c.fetch.queue.inQueueFlag = func(p *partitionState) *bool { return &p.inFetchQueue }
-	c.readyQueue.inQueueFlag = func(p *partitionState) *bool { return &p.inReadyQueue }
+	c.turns = newTurnScheduler()
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	if cfg.Group != "" {
 		c.membership.session = group.NewSession(group.SessionConfig{
@@ -152,25 +153,30 @@ func (c *Consumer) deliverLoop(ctx context.Context, yield func(*Record, error) b
 	if c.testHooks.observesCalls {
 		yield = c.observeLoop(yield)
 	}
+	var rec Record
 	for {
-		rb, err := c.nextBatch(ctx)
+		rb, err := c.nextBatch(ctx, 1)
 		if err != nil {
 			return err
 		}
-		rec, reader := rb.partition.newRecord(rb.batch.Epoch()), dataReader(rb.batch)
-		stopped := false
-		for !stopped && reader.Next(&rec.Record) {
+		if rb.reader == nil {
+			c.openBatchForLoop(&rb)
+		}
+		rec = rb.partition.newRecord(rb.batch.Epoch())
+		outcome := continueBatch
+		for outcome == continueBatch && rb.reader.Next(&rec.Record) {
 			if rec.Offset < rb.startOffset {
 				continue
 			}
-			if stopped = !c.tryDeliverRecord(ctx, rb, rec.Offset); !stopped && !yield(&rec, nil) {
+			outcome = c.tryDeliverRecord(ctx, &rb, &rec)
+			if outcome != notDelivered && !yield(&rec, nil) {
 				return nil
 			}
 		}
-		if err := reader.Err(); err != nil {
+		if err := rb.reader.Err(); err != nil {
 			c.reportCorruptBatch(rb, err)
 		}
-		if !stopped {
+		if outcome == continueBatch {
 			c.finishBatch(rb)
 		}
 	}
@@ -197,7 +203,7 @@ func Poll[R any](ctx context.Context, c *Consumer, max int, convert func(*Record
 
 func pollRecords[R any](ctx context.Context, c *Consumer, max int, convert func(*Record) R) ([]R, error) {
 	for {
-		rb, err := c.nextBatch(ctx)
+		rb, err := c.nextBatch(ctx, max)
 		if err != nil {
 			return nil, err
 		}

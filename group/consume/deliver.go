@@ -16,10 +16,12 @@ type readyBatch struct {
 	partitionGeneration int
 	batch               log.Batch
 	startOffset         log.Offset
+	reader              *log.RecordReader // nil if the batch is not open yet
 }
 
 // nextBatch marks all delivered records as processed, and waits until a batch can be delivered.
-func (c *Consumer) nextBatch(ctx context.Context) (readyBatch, error) {
+// readSize is the number of records that the application has requested.
+func (c *Consumer) nextBatch(ctx context.Context, readSize int) (readyBatch, error) {
 	for {
 		c.mu.Lock()
 		c.markDeliveredAsProcessed()
@@ -30,8 +32,9 @@ func (c *Consumer) nextBatch(ctx context.Context) (readyBatch, error) {
 			c.mu.Unlock()
 			return readyBatch{}, err
 		}
+		c.turns.setReadSize(readSize)
 		if p := c.nextReadyPartition(c.nowForLeaseCheck()); p != nil {
-			rb := readyBatch{p, p.generation, p.buffer[0], p.nextOffset}
+			rb := readyBatch{p, p.generation, p.buffer[0], p.nextOffset, p.reader}
 			c.mu.Unlock()
 			return rb, nil
 		}
@@ -62,24 +65,15 @@ func (c *Consumer) deliveryError(ctx context.Context) error {
 	return err
 }
 
-// nextReadyPartition returns the partition to deliver from next, or nil. Partitions take turns, one
-// batch each. The caller must hold mu.
+// nextReadyPartition returns the partition to deliver from next, or nil. The caller
+// must hold mu.
 func (c *Consumer) nextReadyPartition(now time.Time) *partitionState {
 	if c.deliveryBlocked {
 		return nil
 	}
-	for range c.readyQueue.len() {
-		p := c.readyQueue.first()
-		if len(p.buffer) == 0 || p.suspended() {
-			c.readyQueue.pop() // it is queued again when it has new records or is no longer suspended
-			continue
-		}
-		if c.canDeliverFrom(p, now) && (c.testHooks.observer == nil || !c.isLagging(p)) {
-			return p
-		}
-		c.readyQueue.push(c.readyQueue.pop())
-	}
-	return nil
+	return c.turns.next(func(p *partitionState) bool {
+		return c.mayOpenBatch(p) && c.canDeliverFrom(p, now) && (c.testHooks.observer == nil || !c.isLagging(p))
+	})
 }
 
 // nowForLeaseCheck returns the time to check the member's lease against. Without a group there is
@@ -106,20 +100,32 @@ func (c *Consumer) canDeliverFrom(p *partitionState, now time.Time) bool {
 	return false
 }
 
-// tryDeliverRecord marks the previous record as processed and the record at offset as delivered. If
-// that record may not be delivered, it returns false, and the loop must call nextBatch again.
-func (c *Consumer) tryDeliverRecord(ctx context.Context, rb readyBatch, offset log.Offset) bool {
+// A deliveryOutcome tells a loop what to do with a record that it has decoded.
+type deliveryOutcome int
+
+const (
+	continueBatch deliveryOutcome = iota // yield it, and decode the next one
+	lastOfTurn                           // yield it, and call nextBatch
+	notDelivered                         // call nextBatch
+)
+
+// tryDeliverRecord marks the previous record as processed and, if possible, rec as delivered.
+func (c *Consumer) tryDeliverRecord(ctx context.Context, rb *readyBatch, rec *Record) deliveryOutcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.markDeliveredAsProcessed()
 	p := rb.partition
 	if c.deliveryBlocked || c.closing || c.pendingErr != nil || c.panicErr != nil || p.generation != rb.partitionGeneration || ctx.Err() != nil ||
 		!c.canDeliverFrom(p, c.nowForLeaseCheck()) {
-		return false
+		c.dropBatchReader(p) // it has passed rec
+		return notDelivered
 	}
-	c.markDelivered(p, offset, rb.batch.Epoch())
-	p.reader = nil // left by an earlier Poll; the loop has its own reader
-	return true
+	c.markDelivered(p, rec.Offset, rec.Epoch)
+	c.turns.charge(rec)
+	if c.turns.isTurnOver() && rb.reader.Left() > 0 {
+		return lastOfTurn
+	}
+	return continueBatch
 }
 
 // markDelivered records that a record of p has been passed to the application. The caller must hold
@@ -178,6 +184,7 @@ func (c *Consumer) rewindUnprocessedRecords() {
 // deliver. The caller must hold mu.
 func (c *Consumer) refetchFrom(p *partitionState, off log.Offset) {
 	c.addBufferedBytes(p, -p.bufferedBytes)
+	c.dropBatchReader(p)
 	p.seekTo(off)
 	c.fetch.queue.push(p)
 	chans.Notify(c.checkFetchQueue)
@@ -194,27 +201,24 @@ func (c *Consumer) finishBatch(rb readyBatch) {
 	}
 }
 
-// dropFirstBatch removes a fully delivered batch from p's buffer, moves p to the back of the ready
-// queue, and schedules a fetch if the buffer is running low. The caller must hold mu.
+// dropFirstBatch removes a fully delivered batch from p's buffer, and schedules a fetch if
+// the buffer is running low. The caller must hold mu.
 func (c *Consumer) dropFirstBatch(p *partitionState) {
 	p.progress.skipTo(offsetEpoch{p.buffer[0].Next(), p.buffer[0].Epoch()})
 	c.noteProgress()
 	c.flushPartitionStats(p, len(p.buffer[0]))
 	before, totalBefore := p.bufferedBytes, c.fetch.bufferedBytes
+	c.dropBatchReader(p)
 	p.dropFirstBatch()
 	c.addBufferedBytes(p, p.bufferedBytes-before)
-	if c.readyQueue.first() == p {
-		c.readyQueue.pop()
-	}
-	if len(p.buffer) > 0 {
-		c.readyQueue.push(p)
-	}
 	prefetch, limit := c.prefetchLimit(), c.cfg.BufferBytes
 	needsFetch := !p.fetchPending() && (before >= prefetch && p.bufferedBytes < prefetch || len(p.buffer) == 0)
 	if needsFetch {
 		c.fetch.queue.push(p)
 	}
-	if c.fetch.bufferedBytes < limit && (needsFetch || totalBefore >= limit) { // other partitions may be waiting for buffer space
+	hasSpace := c.fetch.bufferedBytes < limit
+	freedSpace := hasSpace && totalBefore >= limit // other partitions may be waiting for it
+	if freedSpace || (needsFetch && (hasSpace || p.backlogBytes == 0)) {
 		chans.Notify(c.checkFetchQueue)
 	}
 }
@@ -247,12 +251,17 @@ func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*
 		afterCommit := len(o.firstRecords) == 0
 		defer func() { o.notePoll(len(recs), afterCommit) }()
 	}
+	c.polls++
+	c.turns.setReadSize(limit)
 	decompressed, headers := 0, 0
-	for p := rb.partition; p != nil && len(recs) < limit && decompressed+headers < c.cfg.BufferBytes; p = c.nextReadyPartition(now) {
+	for p := rb.partition; p != nil; p = c.nextReadyPartition(now) {
 		if p.reader == nil {
-			c.openBatchReader(p)
+			c.setBatchReader(p, dataReader(p.buffer[0]))
 		}
-		decompressed += p.decompressedBytes
+		if p.countedInPoll != c.polls {
+			p.countedInPoll = c.polls
+			decompressed += p.decompressedBytes
+		}
 		rec, reader := p.newRecord(p.buffer[0].Epoch()), p.reader
 		recs = slices.Grow(recs, min(reader.Left(), len(p.buffer[0]), limit-len(recs))) // a corrupt batch may claim any record count
 		counted := reader.AllocatedBytes()
@@ -263,7 +272,8 @@ func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*
 			}
 			recs = append(recs, convert(&rec))
 			c.markDelivered(p, rec.Offset, rec.Epoch)
-			if rec.Headers != nil && headers+reader.AllocatedBytes()-counted >= c.cfg.BufferBytes {
+			c.turns.charge(&rec)
+			if c.turns.isTurnOver() || (rec.Headers != nil && headers+reader.AllocatedBytes()-counted >= c.cfg.BufferBytes) {
 				break
 			}
 		}
@@ -279,6 +289,13 @@ func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*
 		}
 		if reader.Left() == 0 {
 			c.dropFirstBatch(p)
+		}
+		if decompressed+headers >= c.cfg.BufferBytes {
+			c.turns.endTurn()
+			break
+		}
+		if len(recs) == limit {
+			break
 		}
 	}
 	return recs, nil

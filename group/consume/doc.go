@@ -43,6 +43,7 @@
 //
 // # Source files
 //
-//   - Fetching: fetch.go, fetch_wait.go
+//   - Fetching: fetch.go, fetch_wait.go, fetch_backlog.go
+//   - Delivery: deliver.go, turns.go, buffer.go
 //   - Fetch sessions: fetch_session.go, and session.go in package partition
 package consume

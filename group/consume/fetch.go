@@ -35,10 +35,12 @@ var errResponseMismatch = errors.New("the answer does not fit the request")
 // change, a rebalance, an error or an application call.
 type fetchState struct {
 	brokerLimits              map[partition.BrokerID]*brokerFetchLimits
+	brokers                   []partition.BrokerID // the keys of brokerLimits
 	sessions                  map[partition.BrokerID]*fetchSession
 	inFlight                  map[partition.BrokerID][]*fetchRequest // at most two per leader, oldest first
 	metadataChanged           <-chan struct{}                        // closed when leaders may have changed
-	supersedeCheckAt          time.Time                              // when an in-flight request may be superseded by a new one
+	nextCheckAt               time.Time                              // see checkFetchQueueAt
+	blockedUntil              time.Time                              // see fullBufferDelay; zero while the buffer has space
 	retryAt                   time.Time                              // earliest retry of a failed partition, or zero
 	queue                     partitionQueue                         // partitions that may need a new request
 	bufferedBytes             int                                    // bytes buffered for partitions that are not paused
@@ -53,6 +55,7 @@ type brokerFetchLimits struct {
 	pace.Pace
 	transferTime time.Duration // duration of the last full response; halved by each smaller one
 	caughtUp     bool          // the last request succeeded and returned no records
+	backlogs     backlogQueue
 
 	lastPoll       *idle.Poll                // of the latest request
 	lastPartitions []partition.ReadPartition // that it listed
@@ -70,6 +73,8 @@ type fetchRequest struct {
 	poll               *idle.Poll // the context in ctx
 	canceledByConsumer bool       // the consumer canceled the request
 	timedOut           bool
+	bufferWasFull      bool // when the request was sent
+	listsBacklog       bool // so the leader responds without waiting
 }
 
 // A FetchContext is the context of one fetch request.
@@ -87,12 +92,13 @@ func (c *FetchContext) End(error) { c.cancel() }
 func (c *Consumer) scanPartitionsAndFetch() {
 	c.mu.Lock()
 	c.recountBufferedBytes()
+	c.recountDecompressedBytes()
 	c.fetch.retryAt = time.Time{}
 	anyPositioned := false
 	for _, p := range c.partitions {
 		anyPositioned = anyPositioned || p.hasPosition
 		c.fetch.queue.push(p)
-		if len(p.buffer) > 0 && !p.suspended() && c.readyQueue.push(p) {
+		if c.turns.add(p) {
 			chans.Notify(c.wakeDelivery)
 		}
 	}
@@ -156,39 +162,57 @@ func (c *Consumer) planFetches() (requests []*fetchRequest) {
 		return nil
 	}
 	now := time.Now()
-	blocked := c.fetch.bufferedBytes >= c.cfg.BufferBytes || c.leaseIsTooShort()
+	full, blocked := c.checkBufferSpace(now)
+	blocked = blocked || c.leaseIsTooShort()
 	wanted := make(map[partition.BrokerID][]*partitionState)
-	var brokers []partition.BrokerID
 	for i, p := range parts {
-		if !c.shouldFetch(p, leaders[i], now) {
-			continue
-		}
-		if blocked {
+		switch b := leaders[i].Broker; {
+		case !c.shouldFetch(p, leaders[i], now):
+			p.waitsIn = nil
+		case p.backlogBytes > 0:
+			p.leader = leaders[i]
+			c.fetchLimitsFor(b).backlogs.push(p)
+		case blocked:
 			c.fetch.queue.push(p)
-			continue
-		}
-		b := leaders[i].Broker
-		if wanted[b] == nil {
-			brokers = append(brokers, b)
-		}
-		wanted[b] = append(wanted[b], p)
-		p.leader = leaders[i]
-	}
-	for _, b := range brokers {
-		if c.maySendFetch(b, now) {
-			requests = append(requests, c.prepareFetch(b, wanted[b], now))
-			continue
-		}
-		for _, p := range wanted[b] {
-			c.fetch.queue.push(p)
+		default:
+			p.leader = leaders[i]
+			c.fetchLimitsFor(b) // adds b to c.fetch.brokers
+			wanted[b] = append(wanted[b], p)
 		}
 	}
-	for b, s := range c.fetch.sessions {
-		if !blocked && len(s.pendingPartitions) > 0 && len(c.fetch.inFlight[b]) == 0 {
-			requests = append(requests, c.prepareFetch(b, nil, now))
+	if blocked {
+		return nil
+	}
+	for _, b := range c.fetch.brokers {
+		if f := c.planFetch(b, wanted[b], full, now); f != nil {
+			f.bufferWasFull = full
+			requests = append(requests, f)
 		}
 	}
 	return requests
+}
+
+// planFetch returns the request that a broker needs now, or nil. It lists the given partitions, and
+// then the next backlogs unless the buffer is full. The caller must hold mu.
+func (c *Consumer) planFetch(b partition.BrokerID, parts []*partitionState, full bool, now time.Time) *fetchRequest {
+	l, s, inFlight := c.fetch.brokerLimits[b], c.fetch.sessions[b], c.fetch.inFlight[b]
+	awaitsBacklog := slices.ContainsFunc(inFlight, func(f *fetchRequest) bool { return f.listsBacklog })
+	needsBacklog := !full && l.backlogs.first() != nil
+	needsRequest := len(parts) > 0 || (needsBacklog && !awaitsBacklog)
+	if needsRequest && !c.maySendFetch(b, now) {
+		for _, p := range parts {
+			c.fetch.queue.push(p)
+		}
+		return nil
+	}
+	if needsRequest && needsBacklog {
+		parts = append(parts, c.takeBacklogs(l, now)...)
+	}
+	hasIdleSession := s != nil && len(s.pendingPartitions) > 0 && len(inFlight) == 0
+	if len(parts) == 0 && !hasIdleSession {
+		return nil
+	}
+	return c.prepareFetch(b, parts, now)
 }
 
 // maySendFetch reports whether a new request may be sent to a broker now. A session allows two
@@ -271,12 +295,7 @@ func (c *Consumer) canSupersedeFetch(f *fetchRequest, now time.Time) bool {
 	if !now.Before(at) || !f.session.hasPendingFetch() {
 		return true
 	}
-	// Wake run only for a deadline earlier than the scheduled one. This code also runs on the run
-	// goroutine, and two requests must not keep waking it in turn.
-	if scheduled := c.fetch.supersedeCheckAt; !now.Before(scheduled) || at.Before(scheduled) {
-		c.fetch.supersedeCheckAt = at
-		chans.Notify(c.checkFetchQueue)
-	}
+	c.checkFetchQueueAt(at, now)
 	return false
 }
 
@@ -299,6 +318,7 @@ func (c *Consumer) fetchLimitsFor(broker partition.BrokerID) *brokerFetchLimits 
 	if l == nil {
 		l = &brokerFetchLimits{Pace: pace.New(c.cfg.FetchBytes, baseRequestTimeout)}
 		c.fetch.brokerLimits[broker] = l
+		c.fetch.brokers = append(c.fetch.brokers, broker)
 	}
 	return l
 }
@@ -315,10 +335,11 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 	if f.limits.Slow() { // a large batch must stay first until the timeout fits it, because a small one resets that
 		slices.SortStableFunc(parts, func(a, b *partitionState) int { return a.receivedAt.Compare(b.receivedAt) })
 	}
-	maxBytes := int32(min(c.prefetchLimit(), f.limits.Bytes()))
+	maxBytes := int32(c.partitionFetchBytes(f.limits))
 	listed := make([]partition.ReadPartition, len(parts))
 	for i, p := range parts {
 		s.addPartition(p)
+		f.listsBacklog = f.listsBacklog || p.backlogBytes > 0
 		listed[i] = partition.ReadPartition{ID: p.id, Epoch: p.leader.Epoch, From: p.fetchOffset, MaxBytes: maxBytes}
 	}
 	f.request = s.nextRequest(len(parts) < c.fetch.minFetchSessionPartitions)
@@ -372,7 +393,7 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 		}
 		before := p.bufferedBytes
 		if !p.removed && p.generation == p.requestGeneration {
-			c.handlePartitionResponse(p, a.ReadAnswer, batches[i], batchErrs[i], now)
+			c.handlePartitionResponse(f, p, a.ReadAnswer, batches[i], batchErrs[i], now)
 		}
 		if p.bufferedBytes == before {
 			c.fetch.queue.push(p)
@@ -380,7 +401,7 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 		}
 		p.receivedAt = now
 		c.addBufferedBytes(p, p.bufferedBytes-before)
-		c.readyQueue.push(p)
+		c.turns.add(p)
 		filled = append(filled, p)
 	}
 	for _, p := range filled {
@@ -417,6 +438,9 @@ func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Tim
 			bytes += len(d)
 		}
 		l.caughtUp = bytes == 0
+		if l.caughtUp && !f.bufferWasFull && l.backlogs.first() == nil {
+			l.backlogs.largestBatch = 0
+		}
 		l.transferTime /= 2
 		if 2*bytes >= l.Bytes() {
 			l.transferTime = took

@@ -11,11 +11,14 @@ import (
 
 // handlePartitionResponse applies the part of a fetch response that concerns p. The caller must
 // hold mu.
-func (c *Consumer) handlePartitionResponse(p *partitionState, a partition.ReadAnswer, batches []log.Batch, batchErr error, now time.Time) {
+func (c *Consumer) handlePartitionResponse(f *fetchRequest, p *partitionState, a partition.ReadAnswer, batches []log.Batch, batchErr error, now time.Time) {
+	if a.Code != partition.OK {
+		p.backlogBytes = 0
+	}
 	switch {
 	case a.Code == partition.OK:
 		p.backoff, p.retryAt = 0, time.Time{}
-		for _, b := range batches {
+		for _, b := range c.admitBatches(f, p, batches, c.readableEnd(a.Stable(), a.HighWatermark)) {
 			p.addBatch(b)
 			p.validEpoch = max(p.leader.Epoch, b.Epoch())
 		}

@@ -29,7 +29,7 @@ func TestMemberLeaseIsCheckedBeforeEachRecordIsDelivered(t *testing.T) {
 		p := c.partitions[0]
 		p.resetPosition(offsetEpoch{0, log.NoEpoch})
 		p.addBatch(make(log.Batch, log.BatchOverhead))
-		c.readyQueue.push(p)
+		c.turns.add(p)
 		require.Equal(t, p, c.nextReadyPartition(time.Now().Add(29*time.Second)))
 		over := time.Now().Add(30 * time.Second)
 		require.Nil(t, c.nextReadyPartition(over))

@@ -63,16 +63,22 @@ type partitionState struct {
 	nextOffset           log.Offset // offset of the next record to deliver
 	fetchOffset          log.Offset // offset of the next fetch, after the buffered batches
 	buffer               []log.Batch
-	reader               *log.RecordReader // Poll's reader for buffer[0], or nil
+	reader               *log.RecordReader // reader for buffer[0], or nil
 	decompressedBytes    int               // bytes that reader has decompressed
+	countedInPoll        int               // the latest Poll that has counted decompressedBytes
 	bufferedBytes        int               // total size of buffer
 	recordsNotYetInStats int64             // delivered records not yet added to the statistics
 
 	validEpoch log.Epoch // latest leader epoch in which fetchOffset is known to be valid, or log.NoEpoch
 	validating bool      // validatePosition is running
 
-	inFetchQueue bool
-	inReadyQueue bool
+	backlogBytes int // estimated size of the leader's records from fetchOffset on; 0 if none are known
+	batchBytes   int // average size of the batches in the latest response
+
+	inFetchQueue   bool
+	inLiveQueue    bool
+	inBacklogQueue bool
+	waitsIn        *backlogQueue // of the leader from which p waits to fetch its backlog, or nil
 
 	pendingFetchSession *fetchSession // session in which a fetch is pending, or nil
 	requestGeneration   int           // generation when the pending fetch was sent
@@ -95,6 +101,9 @@ func (p *partitionState) suspended() bool {
 	return p.paused || p.revoking || p.awaitingOnAssignedReturn || p.removed
 }
 
+// hasRecordsToDeliver reports whether p needs a turn.
+func (p *partitionState) hasRecordsToDeliver() bool { return len(p.buffer) > 0 && !p.suspended() }
+
 // newRecord returns a Record with only its topic, partition and epoch set.
 func (p *partitionState) newRecord(epoch log.Epoch) Record {
 	return Record{Topic: p.name.Topic, TopicID: p.id.Topic, Partition: p.name.Partition, Epoch: epoch}
@@ -104,6 +113,8 @@ func (p *partitionState) newRecord(epoch log.Epoch) Record {
 func (p *partitionState) seekTo(off log.Offset) {
 	p.hasPosition, p.nextOffset, p.fetchOffset = true, off, off
 	p.buffer, p.reader, p.bufferedBytes = nil, nil, 0
+	p.backlogBytes = 0
+	p.waitsIn = nil
 	p.generation++
 	p.backoff, p.retryAt = 0, time.Time{}
 }
@@ -130,7 +141,7 @@ func (p *partitionState) addBatch(b log.Batch) {
 func (p *partitionState) dropFirstBatch() {
 	p.nextOffset = max(p.nextOffset, p.buffer[0].Next())
 	p.bufferedBytes -= len(p.buffer[0])
-	p.buffer[0], p.reader = nil, nil
+	p.buffer[0] = nil
 	p.buffer = p.buffer[1:]
 	if len(p.buffer) == 0 {
 		p.buffer = nil

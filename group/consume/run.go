@@ -136,7 +136,7 @@ func (c *Consumer) nextWakeups(now time.Time) (next, recheckAt time.Time, change
 	}
 	soonest(c.fetch.retryAt)
 	recheckAt = next
-	if at := c.fetch.supersedeCheckAt; now.Before(at) && at.Before(next) {
+	if at := c.fetch.nextCheckAt; now.Before(at) && at.Before(next) {
 		recheckAt = at
 	}
 	return next, recheckAt, c.fetch.metadataChanged, resumed

@@ -1,0 +1,141 @@
+package consume
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/log"
+)
+
+// This file keeps backlogs from delaying the fetches of other partitions, in two ways:
+//
+//   - A leader serves partitions in order, so a request lists only the backlogs that fill one response.
+//   - While the buffer is full, the partitions without a known backlog are still fetched.
+
+// fullBufferDelay is how long a full buffer stops all fetches. A fast application frees space sooner,
+// and so never pays for the batches that fitsFullBuffer rejects.
+const fullBufferDelay = 20 * time.Millisecond
+
+// A backlogQueue holds the partitions that wait to fetch their backlog from one leader, in FIFO
+// order. An entry is stale if the partition's waitsIn does not point to the queue.
+type backlogQueue struct {
+	partitions   []*partitionState
+	largestBatch int // among the backlogs, since the leader last had no records
+}
+
+func (q *backlogQueue) push(p *partitionState) {
+	if p.waitsIn != q {
+		p.waitsIn = q
+		q.partitions = append(q.partitions, p)
+	}
+}
+
+// first drops the stale entries at the front, and returns the first partition or nil.
+func (q *backlogQueue) first() *partitionState {
+	for len(q.partitions) > 0 && q.partitions[0].waitsIn != q {
+		q.partitions[0] = nil
+		q.partitions = q.partitions[1:]
+	}
+	if len(q.partitions) == 0 {
+		return nil
+	}
+	return q.partitions[0]
+}
+
+// estimateBacklog updates p's backlog from the batches of a response, and the end of its log.
+func (p *partitionState) estimateBacklog(batches []log.Batch, end log.Offset) {
+	p.backlogBytes = 0
+	if len(batches) == 0 {
+		return // if the response had no space for p, it must come first in the next request
+	}
+	size, next := totalSize(batches), batches[len(batches)-1].Next()
+	p.batchBytes = size / len(batches)
+	if next < end {
+		bytesPerOffset := float64(size) / float64(max(next-batches[0].First(), 1))
+		p.backlogBytes = 1 + int(min(bytesPerOffset*float64(end-next), 1<<30))
+	}
+}
+
+func totalSize(batches []log.Batch) (bytes int) {
+	for _, b := range batches {
+		bytes += len(b)
+	}
+	return bytes
+}
+
+// partitionFetchBytes returns how much to request for each partition. A leader returns a large batch in
+// full, so the partitions with small batches get as much. The caller must hold mu.
+func (c *Consumer) partitionFetchBytes(l *brokerFetchLimits) int {
+	return min(max(c.prefetchLimit(), l.backlogs.largestBatch), l.Bytes())
+}
+
+// takeBacklogs removes the backlogs for the next request from a leader's queue. After a timeout it
+// takes all of them, because prepareFetch must then choose the order. The caller must hold mu.
+func (c *Consumer) takeBacklogs(l *brokerFetchLimits, now time.Time) (parts []*partitionState) {
+	for expected := 0; expected < l.Bytes() || l.Slow(); {
+		p := l.backlogs.first()
+		if p == nil {
+			break
+		}
+		p.waitsIn = nil
+		if p.hasPosition && c.shouldFetch(p, p.leader, now) {
+			parts = append(parts, p)
+			wholeBatches := max(c.partitionFetchBytes(l)/p.batchBytes, 1)
+			expected += min(wholeBatches*p.batchBytes, p.backlogBytes)
+		}
+	}
+	return parts
+}
+
+// checkBufferSpace reports whether the buffer is full, and whether that stops all fetches for now. The
+// caller must hold mu.
+func (c *Consumer) checkBufferSpace(now time.Time) (full, blocked bool) {
+	f := &c.fetch
+	if f.bufferedBytes < c.cfg.BufferBytes {
+		f.blockedUntil = time.Time{}
+		return false, false
+	}
+	if f.blockedUntil.IsZero() {
+		f.blockedUntil = now.Add(fullBufferDelay)
+	}
+	if !now.Before(f.blockedUntil) {
+		return true, false
+	}
+	c.checkFetchQueueAt(f.blockedUntil, now)
+	return true, true
+}
+
+// checkFetchQueueAt makes run plan fetches at the given time. It wakes run only for a time earlier
+// than the scheduled one, because it also runs on that goroutine. The caller must hold mu.
+func (c *Consumer) checkFetchQueueAt(at, now time.Time) {
+	if scheduled := c.fetch.nextCheckAt; !now.Before(scheduled) || at.Before(scheduled) {
+		c.fetch.nextCheckAt = at
+		chans.Notify(c.checkFetchQueue)
+	}
+}
+
+// fitsFullBuffer reports whether to keep batches that were requested although the buffer was full. A
+// partition may always use its share. A backlog that the response has revealed must wait for space
+// like the known ones. The caller must hold mu.
+func (c *Consumer) fitsFullBuffer(p *partitionState, batches []log.Batch, end log.Offset) bool {
+	if c.fetch.bufferedBytes < c.cfg.BufferBytes || totalSize(batches) <= c.prefetchLimit() {
+		return true
+	}
+	revealsBacklog := p.backlogBytes == 0 && batches[len(batches)-1].Next() < end
+	return !revealsBacklog && c.fetch.bufferedBytes/2 < c.cfg.BufferBytes
+}
+
+// admitBatches notes p's backlog, and returns those of its fetched batches that may be buffered. The
+// caller must hold mu.
+func (c *Consumer) admitBatches(f *fetchRequest, p *partitionState, batches []log.Batch, end log.Offset) []log.Batch {
+	fits := !f.bufferWasFull || c.fitsFullBuffer(p, batches, end)
+	p.estimateBacklog(batches, end)
+	if !fits {
+		p.backlogBytes += totalSize(batches)
+		batches = nil
+	}
+	if q := &f.limits.backlogs; p.backlogBytes > 0 {
+		q.largestBatch = max(q.largestBatch, p.batchBytes)
+	}
+	return batches
+}
