@@ -442,7 +442,8 @@ func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Tim
 			l.backlogs.largestBatch = 0
 		}
 		l.transferTime /= 2
-		if 2*bytes >= l.Bytes() {
+		l.backlogs.linkIsBusy = 2*bytes >= l.Bytes()
+		if l.backlogs.linkIsBusy {
 			l.transferTime = took
 			c.raiseMinLease(now, took)
 		}

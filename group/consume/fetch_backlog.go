@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
@@ -21,6 +22,10 @@ const fullBufferDelay = 20 * time.Millisecond
 type backlogQueue struct {
 	partitions   []*partitionState
 	largestBatch int // among the backlogs, since the leader last had no records
+
+	requested  []*partitionState // the backlogs that were last taken, and may still await their response
+	linkIsBusy bool              // the last response was full
+	leftOut    bool              // it omitted a backlog, which has no session to wait in
 }
 
 func (q *backlogQueue) push(p *partitionState) {
@@ -72,19 +77,33 @@ func (c *Consumer) partitionFetchBytes(l *brokerFetchLimits) int {
 // takeBacklogs removes the backlogs for the next request from a leader's queue. After a timeout it
 // takes all of them, because prepareFetch must then choose the order. The caller must hold mu.
 func (c *Consumer) takeBacklogs(l *brokerFetchLimits, now time.Time) (parts []*partitionState) {
-	for expected := 0; expected < l.Bytes() || l.Slow(); {
-		p := l.backlogs.first()
-		if p == nil {
-			break
-		}
+	q := &l.backlogs
+	if q.leftOut && !l.Slow() {
+		q.leftOut = false
+		return nil
+	}
+	q.requested = slices.DeleteFunc(q.requested, func(p *partitionState) bool {
+		return !p.fetchPending() || !q.linkIsBusy // with space to spare, the leader had no records for p
+	})
+	expected := 0
+	for _, p := range q.requested {
+		expected += c.expectedBytes(p, l)
+	}
+	for p := q.first(); p != nil && (expected < l.Bytes() || l.Slow()); p = q.first() {
 		p.waitsIn = nil
 		if p.hasPosition && c.shouldFetch(p, p.leader, now) {
 			parts = append(parts, p)
-			wholeBatches := max(c.partitionFetchBytes(l)/p.batchBytes, 1)
-			expected += min(wholeBatches*p.batchBytes, p.backlogBytes)
+			expected += c.expectedBytes(p, l)
 		}
 	}
+	q.requested = append(q.requested, parts...)
 	return parts
+}
+
+// expectedBytes estimates the size of the next response for a backlog. The caller must hold mu.
+func (c *Consumer) expectedBytes(p *partitionState, l *brokerFetchLimits) int {
+	wholeBatches := max(c.partitionFetchBytes(l)/p.batchBytes, 1)
+	return min(wholeBatches*p.batchBytes, p.backlogBytes)
 }
 
 // checkBufferSpace reports whether the buffer is full, and whether that stops all fetches for now. The
@@ -128,13 +147,15 @@ func (c *Consumer) fitsFullBuffer(p *partitionState, batches []log.Batch, end lo
 // admitBatches notes p's backlog, and returns those of its fetched batches that may be buffered. The
 // caller must hold mu.
 func (c *Consumer) admitBatches(f *fetchRequest, p *partitionState, batches []log.Batch, end log.Offset) []log.Batch {
+	q := &f.limits.backlogs
+	q.leftOut = q.leftOut || (p.backlogBytes > 0 && len(batches) == 0)
 	fits := !f.bufferWasFull || c.fitsFullBuffer(p, batches, end)
 	p.estimateBacklog(batches, end)
 	if !fits {
 		p.backlogBytes += totalSize(batches)
 		batches = nil
 	}
-	if q := &f.limits.backlogs; p.backlogBytes > 0 {
+	if p.backlogBytes > 0 {
 		q.largestBatch = max(q.largestBatch, p.batchBytes)
 	}
 	return batches
