@@ -24,6 +24,7 @@ type consumerSession struct {
 	fetchSession
 	id          int64         // 0 if the session ends with its first response
 	requestLock chan struct{} // semaphore: held by the request that is being served
+	backlogs    sessionBacklogs
 }
 
 // HandleReadSession serves a request in a consumer's fetch session. It returns promptly once ctx is
@@ -39,24 +40,22 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	}
 	defer k.endRequest()
 	for _, id := range req.Forgotten {
-		k.Forget(id)
+		k.remove(id)
 	}
 	resp := partition.SessionResponse{Session: k.id}
 	for i := range req.Partitions {
 		p := &req.Partitions[i]
-		k.Forget(p.ID)
+		k.remove(p.ID)
 		var part local.Part
 		n.validateRead(ctx, p, req.Uncommitted, &part)
 		if part.MustRespondNow() {
 			resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(p.ID, &part))
 			continue
 		}
-		k.Watch(replica.FetchNumber{}, &part, replica.FetchPartition{ // wakes the session at once if records are available
-			ID: p.ID, Fetch: p.From, MaxBytes: p.MaxBytes, HighWatermark: p.From,
-		})
+		k.add(&part, replica.FetchPartition{ID: p.ID, Fetch: p.From, MaxBytes: p.MaxBytes, HighWatermark: p.From})
 	}
 	timeout := time.Duration(req.MaxWaitMs) * time.Millisecond
-	if len(resp.Partitions) > 0 {
+	if len(resp.Partitions) > 0 || k.backlogs.queue.Len() > 0 {
 		timeout = 0
 	}
 	if !k.waitForUpdate(ctx, n, timeout) {
@@ -79,18 +78,20 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 }
 
 // readSessionPartitions adds the partitions that have records to a response, up to its budget.
-// The remaining ones stay in the session, and come first in the next response. data has the
-// batches of the response so far.
+// The remaining ones keep their places in the session. data has the batches of the response so far.
 func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.SessionResponse, data [][]byte, params replica.Serving, reservation *fetchbudget.Reservation) [][]byte {
 	s := n.newConsumerFetch(params, 1, reservation)
 	defer n.releaseActiveFetch(s)
 	data = append(data, make([][]byte, len(resp.Partitions)-len(data))...)
+	servedBacklog := false
 	for s.Budget > 0 {
-		part, requested, ok := k.TakeFirst()
+		next, isBacklog, ok := k.takeNext()
 		if !ok {
 			break
 		}
-		s.Parts[0] = part
+		servedBacklog = servedBacklog || isBacklog
+		requested := next.request
+		s.Parts[0] = next.part
 		at := &s.Parts[0]
 		s.Gather(true)
 		if high, idle := s.Delayed(&at.Served); idle && len(s.Data[0]) == 0 {
@@ -109,6 +110,7 @@ func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.Session
 		}
 		s.Budget -= len(s.Data[0])
 	}
+	k.backlogs.overdue = !servedBacklog && s.Budget <= 0 && k.backlogs.queue.Len() > 0
 	return data
 }
 
