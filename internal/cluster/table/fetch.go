@@ -48,7 +48,9 @@ type streamID struct {
 type stream struct {
 	pace.Pace
 	busy bool
-	sent int
+
+	liveTurns, backlogTurns int  // see order
+	backlogOverdue          bool // the last response had no space for any backlog
 
 	lastPoll     *idle.Poll
 	lastRequests []partition.ReadPartition // of lastPoll, in the order of the cursors
@@ -56,11 +58,12 @@ type stream struct {
 
 // requestStatus tracks one of the two request streams of a cursor.
 type requestStatus struct {
-	inFlight bool
-	backoff  time.Duration
-	retryAt  time.Time
-	timeout  time.Duration // for the next batch; the stream's own shrinks whenever a smaller one arrives
-	err      error         // a failure that retrying is unlikely to fix
+	inFlight   bool
+	backoff    time.Duration
+	retryAt    time.Time
+	timeout    time.Duration // for the next batch; the stream's own shrinks whenever a smaller one arrives
+	err        error         // a failure that retrying is unlikely to fix
+	hasBacklog bool          // the last records ended before the log did
 }
 
 func (c *cursor) statusOf(sweep bool) *requestStatus {
@@ -189,9 +192,7 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 		f.streams[id] = s
 	}
 	s.busy = true
-	s.sent++
-	first := s.sent % len(requests) // a leader fills its response in request order, so each takes a turn
-	out := &fetch{streamID: id, requests: slices.Concat(requests[first:], requests[:first])}
+	out := &fetch{streamID: id, requests: s.order(requests, id.sweep)}
 	req := partition.ReadRequest{MaxWaitMs: int32(fetchMaxWait.Milliseconds()), MinBytes: 1, MaxBytes: int32(s.Bytes())}
 	positions := make([]log.Offset, len(requests))
 	timeout := s.Limit()
@@ -205,8 +206,8 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 			req.MaxWaitMs = 0
 		}
 	}
-	rest := len(requests) - first
-	if asked := slices.Concat(req.Partitions[rest:], req.Partitions[:rest]); !slices.Equal(asked, s.lastRequests) {
+	asked := slices.SortedFunc(slices.Values(req.Partitions), func(a, b partition.ReadPartition) int { return a.ID.Compare(b.ID) })
+	if !slices.Equal(asked, s.lastRequests) {
 		s.lastPoll, s.lastRequests = nil, asked
 	}
 	callCtx := idle.NewPoll(ctx, fetchMaxWait+timeout+busy.Slack(), f.router.Link, s.lastPoll)
@@ -225,6 +226,50 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 		case <-ctx.Done():
 		}
 	})
+}
+
+// order returns the requests in the order in which the leader should fill its response. The partitions
+// without a backlog come first, unless they have filled the last response. Each group takes turns.
+func (s *stream) order(requests []request, sweep bool) []request {
+	var live, backlogs []request
+	for _, r := range requests {
+		if r.cursor.statusOf(sweep).hasBacklog {
+			backlogs = append(backlogs, r)
+		} else {
+			live = append(live, r)
+		}
+	}
+	if s.backlogOverdue {
+		return slices.Concat(rotated(backlogs, s.backlogTurns), rotated(live, s.liveTurns))
+	}
+	return slices.Concat(rotated(live, s.liveTurns), rotated(backlogs, s.backlogTurns))
+}
+
+func rotated(requests []request, by int) []request {
+	first := by % max(len(requests), 1)
+	return slices.Concat(requests[first:], requests[:first])
+}
+
+// noteTurns follows a response, after the cursors have moved.
+func (s *stream) noteTurns(done *fetch) {
+	var skippedBacklog, servedBacklog bool
+	for i, data := range done.data {
+		c := done.requests[i].cursor
+		status := c.statusOf(done.sweep)
+		if len(data) == 0 {
+			skippedBacklog = skippedBacklog || status.hasBacklog
+			continue
+		}
+		servedBacklog = servedBacklog || status.hasBacklog
+		status.hasBacklog = !done.sweep && c.Next < done.answers[i].Stable()
+	}
+	if !s.backlogOverdue {
+		s.liveTurns++
+	}
+	s.backlogOverdue = skippedBacklog && !servedBacklog && !s.backlogOverdue
+	if !s.backlogOverdue {
+		s.backlogTurns++
+	}
 }
 
 // verifyTruncation turns an answer whose high watermark is below position into a retriable failure,
@@ -280,6 +325,7 @@ func (f *fetcher) handleFetch(done *fetch) {
 		status.backoff = min(max(2*status.backoff, initialBackoff), maxBackoff)
 		status.retryAt = now.Add(status.backoff)
 	}
+	s.noteTurns(done)
 }
 
 func (f *fetcher) handleAnswer(sweep bool, r request, a partition.ReadAnswer, data []byte) error {
