@@ -9,7 +9,7 @@ const (
 
 // A memoryBudget bounds the memory used by a runner's unfinished records. While a worker is idle, it
 // never pauses a partition that holds less than its share, so records waiting for a retry cannot starve
-// other partitions. Each of its two limits is lifted when usage falls to half the budget. Its methods
+// other partitions. Each of its limits is lifted when usage falls to half of it. Its methods
 // require the monitor.
 type memoryBudget struct {
 	partitions partitionMap // they have equal shares
@@ -20,9 +20,10 @@ type memoryBudget struct {
 
 	exceeded                  bool // the unfinished records exceed the budget
 	exceededByRunnableRecords bool // the records that are only waiting for a worker exceed it too
+	exceededTwice             bool // the unfinished records exceed twice the budget
 }
 
-// updateExceededFlags reevaluates both limits and reports whether either has changed.
+// updateExceededFlags reevaluates the limits and reports whether any has changed.
 func (b *memoryBudget) updateExceededFlags(idleWorker bool) bool {
 	if idleWorker || b.usedBytes < b.unrunnableBytes {
 		b.unrunnableBytes = b.usedBytes
@@ -31,7 +32,9 @@ func (b *memoryBudget) updateExceededFlags(idleWorker bool) bool {
 	exceeds := func(n int, before bool) bool { return n > budget || before && n > budget/2 }
 	wasExceeded, wasRunnableExceeded := b.exceeded, b.exceededByRunnableRecords
 	b.exceeded, b.exceededByRunnableRecords = exceeds(b.usedBytes, wasExceeded), exceeds(b.usedBytes-b.unrunnableBytes, wasRunnableExceeded)
-	return wasExceeded != b.exceeded || wasRunnableExceeded != b.exceededByRunnableRecords
+	wasExceededTwice := b.exceededTwice
+	b.exceededTwice = exceeds(b.usedBytes/2, wasExceededTwice)
+	return wasExceeded != b.exceeded || wasRunnableExceeded != b.exceededByRunnableRecords || wasExceededTwice != b.exceededTwice
 }
 
 // add adds bytes, which may be negative, to the memory usage of a partition and of the runner.
@@ -44,7 +47,17 @@ func (b *memoryBudget) add(s *partitionState, bytes int) {
 
 // isScarce reports whether a partition has more than its share of the budget.
 func (b *memoryBudget) isScarce(s *partitionState) bool {
-	return b.exceededByRunnableRecords || b.exceeded && s.unfinishedBytes > b.share.of(memoryBudgetBytes)/max(len(b.partitions), 1)
+	return b.exceededByRunnableRecords || (b.exceeded && s.unfinishedBytes > b.partitionShare())
+}
+
+// mustPause reports whether a partition may get no further records. One that uses little of its share
+// may continue up to twice the budget, so that a live partition does not wait for the others' backlogs.
+func (b *memoryBudget) mustPause(s *partitionState) bool {
+	return b.isScarce(s) && (s.unfinishedBytes > b.partitionShare()/4 || b.exceededTwice)
+}
+
+func (b *memoryBudget) partitionShare() int {
+	return b.share.of(memoryBudgetBytes) / max(len(b.partitions), 1)
 }
 
 func (b *memoryBudget) isExceeded() bool { return b.exceeded }

@@ -153,7 +153,7 @@ func (d *dispatcher) scheduleWakeup(s *partitionState, now time.Time) {
 // The caller must hold the monitor, so that an older decision cannot overwrite a newer one. That is safe
 // because Pause and Resume do not block.
 func (d *dispatcher) pauseOrResumePartition(s *partitionState, now time.Time) {
-	full := s.window.Full() || d.memory.isScarce(s) || s.isRestoring() || s.window.Throttled(now)
+	full := s.window.Full() || d.memory.mustPause(s) || s.isRestoring() || s.window.Throttled(now)
 	if full == s.dispatch.paused || s.isGone() {
 		return
 	}
