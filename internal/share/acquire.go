@@ -29,8 +29,9 @@ type Quota struct {
 
 	RangeSize int // unless Strict is set, the next batch begins a new Range after one of this size
 
-	taken   int  // records so far
-	suspect bool // one of them keeps failing, so no new record joins them
+	taken    int  // records so far
+	suspect  bool // one of them keeps failing, so no new record joins them
+	turnUsed bool // a partition has used its turn; see rule S10
 }
 
 // Exhausted reports whether the response is full.

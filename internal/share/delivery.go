@@ -153,12 +153,16 @@ func (g *Group) Acquire(now time.Time, fetch Holder, id partition.ID, o Offer, q
 			sharePartition: p, lease: l, quota: quota,
 			deliveryLimit: g.config.DeliveryLimit, maxLocks: g.config.MaxLocks, maxRecords: g.maxRecords(p, int(min(records, maxStateBytes))),
 		}
-		isFirst := quota.taken == 0
-		if acquired = a.run(o); isFirst && len(acquired) > 0 {
+		bytesBefore := quota.Bytes
+		acquired = a.run(o)
+		p.backlog = p.end < o.To || p.end == o.To && o.More
+		leavesHalf := quota.taken <= quota.Records && quota.Bytes >= bytesBefore/2
+		keepsTurn := !p.backlog && leavesHalf && !quota.suspect
+		if len(acquired) > 0 && !keepsTurn && !quota.turnUsed {
+			quota.turnUsed = true
 			g.turns++
 			p.turn = g.turns
 		}
-		p.backlog = p.end < o.To || p.end == o.To && o.More
 	})
 	if len(acquired) > 0 {
 		g.wake, g.recordBytes = times.Earlier(g.wake, l.deadline), int(bytes/records)+1

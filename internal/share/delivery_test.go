@@ -95,7 +95,7 @@ func TestLeaseEnds(t *testing.T) {
 func TestOnlyTheFirstPartitionOfAResponseUsesUpItsTurn(t *testing.T) {
 	f, other := newFixture(t), partition.ID{Topic: jobs.Topic, Partition: 1}
 	require.Zero(t, f.Reset(&Request{Op: SetOffsets, Offsets: []PartitionOffset{{ID: other}}}).Code)
-	offer := Offer{To: 9, Batches: []Batch{{Next: 9, Bytes: 100}}}
+	offer := Offer{To: 9, More: true, Batches: []Batch{{Next: 9, Bytes: 100}}}
 	quota := Quota{Records: 10, Bytes: 1000, Strict: true}
 	require.Empty(t, f.Acquire(f.now, f.holder("a"), other, Offer{}, &quota))
 	require.Zero(t, f.Turn(other), "it had no records")

@@ -22,8 +22,9 @@
 //     deliveries or more. So a record that crashes its workers does not use up those of the rest of its batch.
 //   - S8. New records are leased only while the position fits into a commit, however they are acknowledged.
 //   - S9. If a log loses its end, the position returns there, because new records will get those offsets.
-//   - S10. A fetch begins with the partition that has gone longest without being the first in a response. So partitions
-//     with records take turns, whatever requests and sessions the members use.
+//   - S10. A fetch begins with the partition that has gone longest without using its turn. The first partition that
+//     leaves records behind, or less than half of the response, uses it. So backlogs take turns, whatever requests and
+//     sessions the members use, and a live partition stays ahead of them.
 //
 // # Source files
 //
