@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/busy"
 	"github.com/samsalog/samsa/internal/notbefore"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -58,11 +59,15 @@ type failureState struct {
 // saves a trip through the scheduler for each record, and keeps the stack that the handler has
 // grown.
 func (w *workers) work(a attempt) {
+	worker := busy.NewWorker()
 	for a.item != nil {
 		if a.batch != nil {
 			a = w.runBatch(a.batch)
 		} else {
 			a = w.admitAndRunAttempt(a.partition, a.item)
+		}
+		if a.item != nil {
+			worker.GiveWay()
 		}
 	}
 }
