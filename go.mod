@@ -23,6 +23,7 @@ ignore (
 	./internal/test/bank
 	./internal/test/bench
 	./internal/test/bugs
+	./internal/test/bulkwork
 	./internal/test/clocks
 	./internal/test/costs
 	./internal/test/crashsweep
@@ -32,6 +33,7 @@ ignore (
 	./internal/test/platform
 	./internal/test/processes
 	./internal/test/servicelife
+	./internal/test/takeover
 	./internal/test/zones
 	./service/backup/internal/model
 	./service/handle/internal/model

@@ -23,6 +23,9 @@ import (
 const (
 	loadBytes       = extentBytes + fetchBytes // per request, unless one extent is larger
 	loadParallelism = 4
+
+	// liveLoadBytes is the size of a request beside live topics, whose records wait behind it on the same links.
+	liveLoadBytes = 512 << 10
 )
 
 func (s *site) restore(ctx context.Context, cfg RestoreConfig) (Report, error) {
@@ -164,10 +167,7 @@ func (p *plan) loadExtents(ctx context.Context, t *topicPlan, req partition.Load
 			if err != nil || ctx.Err() != nil {
 				return errors.Join(err, ctx.Err())
 			}
-			req.Follows = end
-			if end, err = p.router.Load(ctx, req, batches); err == nil && end < req.Follows {
-				return errLogShrank
-			}
+			end, err = p.loadBatches(ctx, req, end, batches)
 			return cmp.Or(err, m.add(int64(size)))
 		})
 	}
@@ -176,6 +176,44 @@ func (p *plan) loadExtents(ctx context.Context, t *topicPlan, req partition.Load
 	}
 	err := g.Wait()
 	return end, err
+}
+
+// loadBatches appends batches to a log that ends at end, and returns its new end.
+func (p *plan) loadBatches(ctx context.Context, req partition.LoadRequest, end log.Offset, batches []byte) (log.Offset, error) {
+	for {
+		n := len(batches)
+		if p.isBesideLiveTopics() {
+			n = wholeBatchesWithin(batches, liveLoadBytes)
+		}
+		req.Follows = end
+		var err error
+		end, err = p.router.Load(ctx, req, batches[:n])
+		if err == nil && end < req.Follows {
+			err = errLogShrank
+		}
+		batches = batches[n:]
+		if err != nil || len(batches) == 0 {
+			return end, err
+		}
+	}
+}
+
+// isBesideLiveTopics reports whether the restore adds some topics to a cluster that presumably serves others.
+func (p *plan) isBesideLiveTopics() bool { return len(p.cfg.Topics) > 0 || len(p.cfg.Rename) > 0 }
+
+// wholeBatchesWithin returns the size of the leading batches that fit the limit, but at least of the first.
+func wholeBatchesWithin(batches []byte, limit int) (size int) {
+	for size < len(batches) {
+		b, _, err := log.SplitBatch(batches[size:])
+		if err != nil {
+			return len(batches) // the leader reports it
+		}
+		if size > 0 && size+len(b) > limit {
+			break
+		}
+		size += len(b)
+	}
+	return size
 }
 
 func (p *plan) readBatches(ctx context.Context, t *topicPlan, extents []archive.Extent, size int) ([]byte, error) {
