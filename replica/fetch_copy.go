@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -18,6 +19,7 @@ const copyTimeout = 500 * time.Millisecond
 // of sync. The zero value has seen none.
 type backlogTracker struct {
 	known     bool
+	firstEnd  log.Offset // in the first response; producers wait for a replica that has reached it
 	leaderEnd log.Offset // in the last response
 	// backlogEnd is the log end in the response before that. Newer records are no backlog, or a
 	// replica that has caught up would become a copy again by missing a single response, although
@@ -33,7 +35,7 @@ func (b *backlogTracker) record(a *FetchAnswer, inSync bool) {
 		b.backlogEnd = b.leaderEnd
 		b.leaderEnd = a.End
 	default:
-		*b = backlogTracker{known: true, leaderEnd: a.End, backlogEnd: a.End}
+		*b = backlogTracker{known: true, firstEnd: a.End, leaderEnd: a.End, backlogEnd: a.End}
 	}
 }
 
@@ -49,8 +51,18 @@ func (a *FetchRoundPartition[C]) hasUnknownBacklog() bool {
 
 func (a *FetchRoundPartition[C]) mayBeCopy() bool { return a.isCopy() || a.hasUnknownBacklog() }
 
+// recordsUntilAwaited returns how many records the replica must copy before producers wait for it. That
+// is negative once they do, and zero while it is unknown.
+func (a *FetchRoundPartition[C]) recordsUntilAwaited() log.Offset {
+	if a.hasUnknownBacklog() {
+		return 0
+	}
+	return a.scheduledReplica.backlog.firstEnd - a.Part.Fetch
+}
+
 // listCopiesLast moves the copies of a full fetch behind the other partitions, because the leader
-// fills a response in order. It reports whether there may be any.
+// fills a response in order. The copy that is closest to its end comes first, so that neither it nor
+// its producers wait for a large one. listCopiesLast reports whether there may be any copies.
 func (s *FetchScheduler[C]) listCopiesLast(r *FetchRound[C]) bool {
 	var copies []FetchRoundPartition[C]
 	for i := range r.Asks {
@@ -72,6 +84,9 @@ func (s *FetchScheduler[C]) listCopiesLast(r *FetchRound[C]) bool {
 		return false
 	}
 	r.Asks = slices.DeleteFunc(r.Asks, func(a FetchRoundPartition[C]) bool { return a.mayBeCopy() })
+	slices.SortStableFunc(copies, func(a, b FetchRoundPartition[C]) int {
+		return cmp.Compare(a.recordsUntilAwaited(), b.recordsUntilAwaited())
+	})
 	r.Asks = append(r.Asks, copies...)
 	return true
 }

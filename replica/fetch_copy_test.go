@@ -73,11 +73,11 @@ func TestCaughtUpReplicaMayMissOneResponse(t *testing.T) {
 	require.Zero(t, h.beginFetch(Full).Request.MinBytes)
 }
 
-func TestCopiesAreListedLastAndTakeTurns(t *testing.T) {
+func TestCopiesAreListedLast(t *testing.T) {
 	h := newHarnessWithCopy(t, 2, 3)
 	h.replicasNeedingFullFetch[2] = true
-	for _, want := range [][]int{{3, 1, 2}, {3, 1, 2}, {3, 2, 1}} {
-		require.Equal(t, want, requestedReplicas(h.beginFetch(Full)))
+	for range 3 {
+		require.Equal(t, []int{3, 2, 1}, requestedReplicas(h.beginFetch(Full)), "in sync, unknown backlog, known backlog")
 	}
 }
 
@@ -124,4 +124,22 @@ func TestActivePartitionsTakeTurnsDuringACopy(t *testing.T) {
 		h.completeFetch(r, listed...)
 	}
 	require.ElementsMatch(t, []int{2, 3, 4}, first)
+}
+
+func TestCopyClosestToItsEndIsListedFirst(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2, 3)
+	for n := 1; n <= 3; n++ {
+		h.replicasNeedingFullFetch[n] = true
+	}
+	r := h.beginFetch(Full)
+	ends := map[int]log.Offset{1: 1000, 2: 10, 3: 100}
+	var resp FetchResponse
+	for i, n := range requestedReplicas(r) {
+		resp.Partitions = append(resp.Partitions, FetchAnswer{ID: r.Request.Partitions[i].ID, End: ends[n]})
+	}
+	h.scheduler.HandleResponse(h.now, r, &resp)
+	h.scheduler.EndRound(h.now, r, false)
+	for range 3 {
+		require.Equal(t, []int{2, 3, 1}, requestedReplicas(h.beginFetch(Full)))
+	}
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/internal/sleep"
@@ -76,12 +77,16 @@ func (f *fetcher) prepareFetchRound(now time.Time, kind replica.FetchKind) *fetc
 func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.FetchRoundPartition[*Replica])) {
 	defer func() { <-f.requestBuildLock }()
 	r.buildRequestOp.maxBytes = r.plan.MaxBytes
+	r.buildRequestOp.neededForMinISR = false
 	for i := range r.plan.Asks {
 		each(&r.plan.Asks[i])
 	}
 	f.mu.Lock()
 	actions := f.scheduler.BuildRequest(&r.plan, f.Epoch())
 	r.req = r.plan.Request
+	if r.buildRequestOp.neededForMinISR && r.plan.Lane == replica.Full {
+		r.req.MinBytes = 1 // sends wait for this copy, so it must not yield like the others
+	}
 	r.sentAt = time.Now()
 	f.copyPacer.Limit(r.sentAt, &r.req)
 	f.unlockAndExecute(actions)
@@ -183,6 +188,8 @@ type buildFetchRequestOp struct {
 	maxBytes       int32
 	fetchPartition *replica.FetchRoundPartition[*Replica]
 	done           chan struct{}
+
+	neededForMinISR bool // set if that holds for any replica of the request
 }
 
 func newBuildFetchRequestOp(leader partition.BrokerID) *buildFetchRequestOp {
@@ -205,6 +212,16 @@ func (o *buildFetchRequestOp) perform(r *Replica, now time.Time) {
 	default:
 		a.Part, a.Wants, a.Cools = r.NextFetch(now, o.leader, a.Sequence, o.maxBytes, a.Start)
 	}
+	if a.Wants && !a.Cools && r.isNeededForMinISR() {
+		o.neededForMinISR = true
+	}
+}
+
+// isNeededForMinISR reports whether the replica is out of sync while its partition lacks in-sync replicas.
+// The caller must own it.
+func (r *Replica) isNeededForMinISR() bool {
+	isr := r.State.ISR
+	return len(isr) < min(r.Topic.MinISR, len(r.State.Replicas)) && !slices.Contains(isr, r.env.self)
 }
 
 // applyFetchResponseOp passes the leader's response to a follower replica. It can be reused once it

@@ -154,3 +154,41 @@ func TestCopyFinishesUnderLiveLoad(t *testing.T) {
 		})
 	}
 }
+
+// Producers wait for a replica that has almost caught up, so it must not share responses with a large copy.
+func TestReturningBrokerCopiesALivePartitionBeforeALargeBacklog(t *testing.T) {
+	link := copyLink{20e6, time.Millisecond}
+	withBacklogBehind(t, link, 200_000, func(t *testing.T, s *statefulSet) {
+		record := samsa.Record{Topic: ordersTopic, Value: make([]byte, 10_000)}
+		latencies := s.sendsDuring(record, 20*time.Millisecond, func() {
+			ordersPartition := s.client.Topic(ordersTopic).Partition(0)
+			require.NoError(t, s.client.Reassign(t.Context(), ordersTopic, 0, brokerIDs(1, 2)))
+			require.NoError(t, ordersPartition.AwaitReassigned(t.Context()))
+			time.Sleep(time.Second / 2)
+			require.NoError(t, s.client.Reassign(t.Context(), ordersTopic, 0, brokerIDs(1, 2, 3)))
+			s.assignBacklog(1, 2, 3)
+		})
+		require.Less(t, latencies[len(latencies)-1], 500*time.Millisecond)
+	})
+}
+
+func TestCopyThatIsNeededForMinISRDoesNotYield(t *testing.T) {
+	link := copyLink{100e6, time.Millisecond}
+	withBacklogBehind(t, link, 20_000, func(t *testing.T, s *statefulSet) {
+		s.assignBacklog(1, 3)
+		s.stop(3, 20*time.Second)
+		producer := ordersProducer(t, s.client, samsa.ProducerConfig{Acks: samsa.AcksLeader})
+		for i := range backlogBytes / 20_000 {
+			_, err := producer.Send(t.Context(), samsa.Record{Topic: backlogTopic, Key: []byte(numberedValue(i)), Value: make([]byte, 20_000)})
+			require.NoError(t, err)
+		}
+		s.network.Delay(podAddr(3), podAddr(1), 10*time.Millisecond)
+		s.start(3)
+		s.syncMetadata(3)
+		s.sendsDuring(samsa.Record{Topic: ordersTopic}, 20*time.Millisecond, func() {
+			began := time.Now()
+			require.NoError(t, s.brokers[3].InSync(t.Context()))
+			require.Less(t, time.Since(began), link.transferTime(backlogBytes)*13/10)
+		})
+	})
+}

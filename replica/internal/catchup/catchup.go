@@ -32,7 +32,7 @@ const (
 	maxGrowth    = 16 // limits the extrapolation from a small response
 
 	// On a link that live records saturate, a copy still gets one byte for liveBytesPerCopiedByte.
-	liveBytesPerCopiedByte = 10
+	liveBytesPerCopiedByte = 4
 
 	// minRoundTrip accounts for the follower's own work per request, which is not measured.
 	minRoundTrip = 200 * time.Microsecond
@@ -104,6 +104,23 @@ func (p *Pacer) Limit(now time.Time, req *replica.FetchRequest) {
 	}
 	// New records come on top, so that the backlog shrinks however fast producers write.
 	req.MaxBytes = int32(min(p.backlogBytes()+p.appendedBytes, p.maxBytes))
+	p.skipBeyondBudget(req)
+}
+
+// skipBeyondBudget requests no records for the partitions behind those that should fill the response. A
+// leader adds a whole batch to any space that is left, which would leave little for the first partitions.
+func (p *Pacer) skipBeyondBudget(req *replica.FetchRequest) {
+	budget := int64(req.MaxBytes)
+	for i := range req.Partitions {
+		part := &req.Partitions[i]
+		if budget <= 0 {
+			part.MaxBytes = 0
+			continue
+		}
+		l := p.partitions[part.ID]
+		backlog := int64(max(l.end-part.Fetch, 0)) * int64(l.recordBytes)
+		budget -= min(backlog, int64(part.MaxBytes))
+	}
 }
 
 // backlogBytes returns by how much the next response should reduce the backlog.

@@ -82,7 +82,7 @@ func TestPacerChoosesTheSmallestResponsesThatKeepTheLinkBusy(t *testing.T) {
 		"far, 1 Gbit/s":             {link{roundTrip: far, perByte: gbit1, batchBytes: smallBatch}, 5_500_000, 1.15},
 		"far, 100 Mbit/s, live":     {link{roundTrip: far, perByte: mbit100, batchBytes: smallBatch, liveBytes: 100}, 530_000, 1.6},
 		"far, 1 Gbit/s, live":       {link{roundTrip: far, perByte: gbit1, batchBytes: smallBatch, liveBytes: 100}, 2_700_000, 1.75},
-		"saturated by live records": {link{roundTrip: near, perByte: mbit100, batchBytes: smallBatch, liveBytes: 4_000_000}, 400_000, 12},
+		"saturated by live records": {link{roundTrip: near, perByte: mbit100, batchBytes: smallBatch, liveBytes: 4_000_000}, 1_000_000, 5.5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			largest, relativeTime := tt.link.settle()
