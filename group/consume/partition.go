@@ -76,7 +76,7 @@ type partitionState struct {
 	batchBytes   int // average size of the batches in the latest response
 
 	inFetchQueue   bool
-	inLiveQueue    bool
+	inLiveQueue    [liveClasses]bool
 	inBacklogQueue bool
 	waitsIn        *backlogQueue // of the leader from which p waits to fetch its backlog, or nil
 

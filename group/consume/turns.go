@@ -1,12 +1,18 @@
 package consume
 
-import "math"
+import (
+	"math"
+	"math/bits"
+)
 
 const (
 	// minTurnRecords is the length of a turn in a loop. A Poll for more records has a turn of its own
 	// size, because the application receives them all at once.
 	minTurnRecords = 16
-	maxTurnRecords = 1 << 16
+	maxTurnRecords = minTurnRecords << (liveClasses - 1)
+	// liveClasses is the number of size classes of live partitions. The first is for up to
+	// minTurnRecords records, and each further one for twice as many.
+	liveClasses = 13
 	// turnBytesPerRecord is the average size above which records shorten the turn of a backlog.
 	turnBytesPerRecord = 16 << 10
 )
@@ -15,19 +21,31 @@ const (
 // are batched. A partition is live if one turn takes it to the end of its log, and has a backlog
 // otherwise. Every live partition gets a turn, and then the next backlog gets one. So a live partition
 // waits for one turn of a backlog, however many there are, and the backlogs have equal shares.
+//
+// A large Poll makes small backlogs live too, so the same rule holds between the size classes of live
+// partitions: every partition of a class gets a turn, and then one of a larger class gets one.
 type turnScheduler struct {
-	live, backlogs partitionQueue // a partition that has changed its kind may be in both
-	liveTurnsLeft  int            // before the next turn of a backlog; -1 if they are yet to be counted
-	turnRecords    int            // length of the next turn
+	live        [liveClasses]liveClass // a partition whose size has changed may be in several queues
+	backlogs    partitionQueue
+	turnRecords int // length of the next turn
 
 	current     *partitionState // nil between turns
 	recordsLeft int
 	bytesLeft   int64
 }
 
+// A liveClass holds the live partitions that have a similar number of records to deliver.
+type liveClass struct {
+	partitionQueue
+	turnsLeft int // before the next turn of a larger class; -1 if they are yet to be counted
+}
+
 func newTurnScheduler() turnScheduler {
-	s := turnScheduler{liveTurnsLeft: -1, turnRecords: minTurnRecords}
-	s.live.inQueueFlag = func(p *partitionState) *bool { return &p.inLiveQueue }
+	s := turnScheduler{turnRecords: minTurnRecords}
+	for i := range s.live {
+		s.live[i].turnsLeft = -1
+		s.live[i].inQueueFlag = func(p *partitionState) *bool { return &p.inLiveQueue[i] }
+	}
 	s.backlogs.inQueueFlag = func(p *partitionState) *bool { return &p.inBacklogQueue }
 	return s
 }
@@ -48,7 +66,9 @@ func (s *turnScheduler) add(p *partitionState) bool {
 	case p == s.current || !p.hasRecordsToDeliver():
 		return false
 	case s.isLive(p):
-		return s.live.push(p)
+		records := max(p.fetchOffset-p.nextOffset, 1)
+		class := bits.Len(uint(records-1) / minTurnRecords)
+		return s.live[class].push(p)
 	}
 	return s.backlogs.push(p)
 }
@@ -62,18 +82,28 @@ func (s *turnScheduler) next(eligible func(*partitionState) bool) *partitionStat
 		s.current = nil
 		s.add(p)
 	}
-	if s.liveTurnsLeft < 0 {
-		s.liveTurnsLeft = s.live.len()
-	}
-	if s.liveTurnsLeft > 0 && s.startTurn(&s.live, eligible) {
-		s.liveTurnsLeft--
-		return s.current
-	}
-	s.liveTurnsLeft = -1
-	if !s.startTurn(&s.backlogs, eligible) {
-		s.startTurn(&s.live, eligible)
+	if !s.startLiveTurn(eligible) && !s.startTurn(&s.backlogs, eligible) {
+		s.startLiveTurn(eligible) // every class starts a new round
 	}
 	return s.current
+}
+
+// startLiveTurn gives the turn to the smallest class that has not finished its round, and reports
+// whether there is one. A class that has finished starts a new round in the next call.
+func (s *turnScheduler) startLiveTurn(eligible func(*partitionState) bool) bool {
+	for i := range s.live {
+		class := &s.live[i]
+		if class.turnsLeft < 0 {
+			class.turnsLeft = class.len()
+		}
+		if class.turnsLeft > 0 && s.startTurn(&class.partitionQueue, eligible) {
+			class.turnsLeft--
+			s.bytesLeft = math.MaxInt64
+			return true
+		}
+		class.turnsLeft = -1
+	}
+	return false
 }
 
 // startTurn gives the turn to the first eligible partition of q, and reports whether there is one.
@@ -90,9 +120,6 @@ func (s *turnScheduler) startTurn(q *partitionQueue, eligible func(*partitionSta
 		s.current = p
 		s.recordsLeft = s.turnRecords
 		s.bytesLeft = int64(s.turnRecords) * turnBytesPerRecord
-		if q == &s.live {
-			s.bytesLeft = math.MaxInt64
-		}
 		return true
 	}
 	return false

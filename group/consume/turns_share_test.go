@@ -1,0 +1,42 @@
+package consume
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestBacklogsSmallerThanPollDoNotDelayLivePartition(t *testing.T) {
+	const pollSize, work = 500, time.Millisecond
+	for _, recordsPerSend := range []int{1, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			f, all := backlogShape{30, 1, 400, 1, 0}.write()
+			c := newTestConsumer(t, Config{Partitions: all}, f)
+			ctx, cancel := context.WithTimeout(t.Context(), 14*time.Second)
+			defer cancel()
+			const sends = 50
+			sent := make(chan time.Time, sends*recordsPerSend)
+			go func() {
+				for range sends {
+					time.Sleep(97 * time.Millisecond)
+					for range recordsPerSend {
+						sent <- time.Now()
+					}
+					f.appendRecords(testPartitionID(0), recordsPerSend)
+				}
+			}()
+			received := 0
+			consumeInOrder(ctx, t, c, pollSize, func(rec Record) {
+				if rec.Partition == 0 {
+					require.LessOrEqual(t, time.Since(<-sent), 2*pollSize*work)
+				}
+				received++
+				time.Sleep(work)
+			})
+			require.Equal(t, 30*400+sends*recordsPerSend, received)
+		})
+	}
+}
