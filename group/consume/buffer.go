@@ -44,10 +44,7 @@ func isShortBatch(b log.Batch) bool { return b.Count() <= minTurnRecords }
 // mayOpenBatch reports whether there is memory to keep p's first batch decompressed between its turns.
 // If not, p waits until another partition has finished its batch. The caller must hold mu.
 func (c *Consumer) mayOpenBatch(p *partitionState) bool {
-	if p.reader != nil || c.decompressedBytes/retainedBufferMultiplier < c.cfg.BufferBytes {
-		return true
-	}
-	return p.buffer[0].Compression() == log.NoCompression || isShortBatch(p.buffer[0]) || c.turns.isLive(p)
+	return c.decompressedBytes/retainedBufferMultiplier < c.cfg.BufferBytes || !c.turns.needsBatchMemory(p)
 }
 
 // openBatchForLoop sets rb.reader. It decompresses the batch without holding mu.

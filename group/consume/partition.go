@@ -75,10 +75,11 @@ type partitionState struct {
 	backlogBytes int // estimated size of the leader's records from fetchOffset on; 0 if none are known
 	batchBytes   int // average size of the batches in the latest response
 
-	inFetchQueue   bool
-	inLiveQueue    [liveClasses]bool
-	inBacklogQueue bool
-	waitsIn        *backlogQueue // of the leader from which p waits to fetch its backlog, or nil
+	inFetchQueue      bool
+	inLiveQueue       [liveClasses]bool
+	inBacklogQueue    bool
+	inPassedOverQueue bool
+	waitsIn           *backlogQueue // of the leader from which p waits to fetch its backlog, or nil
 
 	pendingFetchSession *fetchSession // session in which a fetch is pending, or nil
 	requestGeneration   int           // generation when the pending fetch was sent

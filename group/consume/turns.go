@@ -3,6 +3,8 @@ package consume
 import (
 	"math"
 	"math/bits"
+
+	"github.com/samsalog/samsa/log"
 )
 
 const (
@@ -27,7 +29,8 @@ const (
 type turnScheduler struct {
 	live        [liveClasses]liveClass // a partition whose size has changed may be in several queues
 	backlogs    partitionQueue
-	turnRecords int // length of the next turn
+	passedOver  partitionQueue // backlogs that missed their turn, usually for lack of memory
+	turnRecords int            // length of the next turn
 
 	current     *partitionState // nil between turns
 	recordsLeft int
@@ -47,6 +50,7 @@ func newTurnScheduler() turnScheduler {
 		s.live[i].inQueueFlag = func(p *partitionState) *bool { return &p.inLiveQueue[i] }
 	}
 	s.backlogs.inQueueFlag = func(p *partitionState) *bool { return &p.inBacklogQueue }
+	s.passedOver.inQueueFlag = func(p *partitionState) *bool { return &p.inPassedOverQueue }
 	return s
 }
 
@@ -69,6 +73,8 @@ func (s *turnScheduler) add(p *partitionState) bool {
 		records := max(p.fetchOffset-p.nextOffset, 1)
 		class := bits.Len(uint(records-1) / minTurnRecords)
 		return s.live[class].push(p)
+	case p.inPassedOverQueue:
+		return false
 	}
 	return s.backlogs.push(p)
 }
@@ -76,13 +82,13 @@ func (s *turnScheduler) add(p *partitionState) bool {
 // next returns the partition whose turn it is, or nil. It passes over those that are not eligible.
 func (s *turnScheduler) next(eligible func(*partitionState) bool) *partitionState {
 	if p := s.current; p != nil {
-		if !s.isTurnOver() && p.hasRecordsToDeliver() && eligible(p) {
+		if !s.isTurnOver() && p.hasRecordsToDeliver() && !s.mustYieldMemory(p) && eligible(p) {
 			return p
 		}
 		s.current = nil
 		s.add(p)
 	}
-	if !s.startLiveTurn(eligible) && !s.startTurn(&s.backlogs, eligible) {
+	if !s.startLiveTurn(eligible) && !s.startBacklogTurn(eligible) {
 		s.startLiveTurn(eligible) // every class starts a new round
 	}
 	return s.current
@@ -96,7 +102,7 @@ func (s *turnScheduler) startLiveTurn(eligible func(*partitionState) bool) bool 
 		if class.turnsLeft < 0 {
 			class.turnsLeft = class.len()
 		}
-		if class.turnsLeft > 0 && s.startTurn(&class.partitionQueue, eligible) {
+		if class.turnsLeft > 0 && s.startTurn(&class.partitionQueue, &class.partitionQueue, eligible) {
 			class.turnsLeft--
 			s.bytesLeft = math.MaxInt64
 			return true
@@ -106,15 +112,41 @@ func (s *turnScheduler) startLiveTurn(eligible func(*partitionState) bool) bool 
 	return false
 }
 
-// startTurn gives the turn to the first eligible partition of q, and reports whether there is one.
-func (s *turnScheduler) startTurn(q *partitionQueue, eligible func(*partitionState) bool) bool {
+// startBacklogTurn gives the turn to the next eligible backlog, and reports whether there is one. Those
+// that were passed over come first, and keep their order, so that they get memory in that order.
+func (s *turnScheduler) startBacklogTurn(eligible func(*partitionState) bool) bool {
+	waiting := &s.passedOver
+	first := waiting.first()
+	mayResume := first != nil && (!first.hasRecordsToDeliver() || eligible(first))
+	if mayResume && s.startTurn(waiting, waiting, eligible) {
+		return true
+	}
+	return s.startTurn(&s.backlogs, waiting, eligible) || s.startTurn(waiting, waiting, eligible)
+}
+
+// mustYieldMemory reports whether p has finished a batch, and others have waited for its memory.
+func (s *turnScheduler) mustYieldMemory(p *partitionState) bool {
+	return s.passedOver.len() > 0 && s.needsBatchMemory(p)
+}
+
+// needsBatchMemory reports whether p must decompress a batch, and keep it beyond its turn.
+func (s *turnScheduler) needsBatchMemory(p *partitionState) bool {
+	if p.reader != nil || p.buffer[0].Compression() == log.NoCompression {
+		return false
+	}
+	return !isShortBatch(p.buffer[0]) && !s.isLive(p)
+}
+
+// startTurn gives the turn to the first eligible partition of q, and reports whether there is one. It
+// moves the ineligible ones before it to the end of skipped.
+func (s *turnScheduler) startTurn(q, skipped *partitionQueue, eligible func(*partitionState) bool) bool {
 	for range q.len() {
 		p := q.pop()
 		if !p.hasRecordsToDeliver() {
 			continue // it is added again when it has new records or is no longer suspended
 		}
 		if !eligible(p) {
-			q.push(p)
+			skipped.push(p)
 			continue
 		}
 		s.current = p

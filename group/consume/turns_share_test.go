@@ -2,10 +2,12 @@ package consume
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/stretchr/testify/require"
 )
 
@@ -37,6 +39,30 @@ func TestBacklogsSmallerThanPollDoNotDelayLivePartition(t *testing.T) {
 				time.Sleep(work)
 			})
 			require.Equal(t, 30*400+sends*recordsPerSend, received)
+		})
+	}
+}
+
+func TestCompressedBacklogsTakeTurnsWithMemory(t *testing.T) {
+	shape := backlogShape{20, 4, 100, 500, log.Zstd} // five batches fill the memory
+	for _, pollSize := range []int{0, 30} {
+		synctest.Test(t, func(t *testing.T) {
+			f, all := shape.write()
+			c := newTestConsumer(t, Config{Partitions: all, BufferBytes: 60 << 10}, f)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			counts := make([]int, shape.partitions)
+			left := shape.partitions * shape.batches * shape.records
+			consumeInOrder(ctx, t, c, pollSize, func(rec Record) {
+				counts[rec.Partition-1]++
+				require.LessOrEqual(t, slices.Max(counts)-slices.Min(counts), 2*shape.records)
+				left--
+				if left == 0 {
+					cancel()
+				}
+				time.Sleep(time.Millisecond)
+			})
+			require.Zero(t, left)
 		})
 	}
 }
