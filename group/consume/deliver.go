@@ -169,7 +169,7 @@ func (c *Consumer) rewindUnprocessedRecords() {
 		p.hasUnprocessedRecords = false
 		c.flushPartitionStats(p, 0)
 		if at, moved := p.progress.rewindUnprocessed(); moved && p.hasPosition && !p.removed {
-			c.refetchFrom(p, at)
+			c.redeliverFrom(p, at)
 			if c.transactor != nil {
 				c.transactor.awaitsRead = true
 			}
@@ -178,6 +178,21 @@ func (c *Consumer) rewindUnprocessedRecords() {
 	c.partitionsInProcessing = nil
 	c.markAppIdle()
 	chans.Notify(c.appIdleSignal)
+}
+
+// redeliverFrom makes off, an offset that p has passed, the next one to deliver. It keeps the buffer if
+// that still has the records, and the application has not modified them. The caller must hold mu.
+func (c *Consumer) redeliverFrom(p *partitionState, off log.Offset) {
+	if len(p.buffer) == 0 || off < p.buffer[0].First() || p.buffer[0].Check() != nil {
+		c.refetchFrom(p, off)
+		return
+	}
+	c.dropBatchReader(p)
+	p.nextOffset = off
+	p.generation++ // invalidates a loop's reader, but also a pending fetch
+	c.fetch.queue.push(p)
+	chans.Notify(c.checkFetchQueue)
+	chans.Notify(c.wakeDelivery)
 }
 
 // refetchFrom discards p's buffer and schedules a fetch from off, which becomes the next offset to

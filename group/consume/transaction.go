@@ -211,7 +211,7 @@ func (o *TransactionalOffsets) Rewind() {
 			o.awaitsRead = o.awaitsRead || p.progress.hasUncommittedRecords()
 			p.recordDeliveries()
 			p.progress.rewindTo(to)
-			c.refetchFrom(p, to.offset)
+			c.redeliverFrom(p, to.offset)
 		}
 	}
 }
