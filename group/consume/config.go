@@ -129,11 +129,15 @@ type Config struct {
 	// Zero means 500 ms, and 5 s for idle partitions if the transport detects dead peers, as TCP does.
 	MaxWait time.Duration
 
-	// FetchBytes limits the size of one fetch response. BufferBytes limits the data that has been
-	// fetched but not yet delivered. A batch that exceeds a limit is fetched on its own. Batches
-	// stay compressed until they are delivered. BufferBytes also limits the decompressed batches
-	// and decoded headers of one Poll, which may exceed it by one batch. Paused partitions have a
-	// separate limit of four times BufferBytes.
+	// FetchBytes limits the size of one fetch response, which may exceed it by one batch.
+	//
+	// BufferBytes is the amount of fetched but undelivered data at which backlogs are no longer
+	// fetched. The other partitions still are, so the data may reach three times BufferBytes, plus
+	// the responses in flight. Batches stay compressed until their delivery starts. Those that are
+	// then kept decompressed between turns have a separate limit of four times BufferBytes, and
+	// paused partitions have as much again, for each of the two kinds. BufferBytes also limits the
+	// decompressed batches and decoded headers of one Poll. The limits on decompressed batches may
+	// be exceeded by one batch.
 	//
 	// Zero means 1 MiB and 8 MiB, respectively.
 	FetchBytes, BufferBytes int
