@@ -75,8 +75,8 @@ func (d *dispatcher) dispatch(now time.Time) {
 // nextAttempt starts an attempt, or a batch of them, if a worker is free. The caller must pass the
 // result to a worker.
 func (d *dispatcher) nextAttempt(now time.Time) attempt {
-	for d.hasIdleWorker() && d.runQueue.head != nil && !d.stopping && !d.groupPaused && !d.outputIsBacklogged() && d.rateAllows(now) {
-		a := d.startFirstInQueue(now)
+	for d.hasIdleWorker() && !d.runQueue.isEmpty() && !d.stopping && !d.groupPaused && !d.outputIsBacklogged() && d.rateAllows(now) {
+		a := d.takeTurn(d.runQueue.next(), now)
 		if a.item == nil {
 			continue
 		}
@@ -90,21 +90,11 @@ func (d *dispatcher) nextAttempt(now time.Time) attempt {
 	return attempt{}
 }
 
-// startFirstInQueue gives the first partition of the run queue its turn to start an attempt.
-//
-// A record that blocks others with its key earns its partition a second start in the same turn.
-// Otherwise a partition with a frequent key would fall behind, and end a backlog on a single worker.
-func (d *dispatcher) startFirstInQueue(now time.Time) attempt {
-	s := d.runQueue.head
-	it := d.startAttempt(s, now)
-	s.dispatch.hasSecondStart = it != nil && it.BlocksKey() && !s.dispatch.hasSecondStart
-	if !s.dispatch.hasSecondStart {
-		d.runQueue.pop()
-	}
-	if it != nil {
-		d.runQueue.push(s)
-	}
-	return attempt{partition: s, item: it}
+// takeTurn starts an attempt in the run queue's next turn, if that partition has a runnable record.
+func (d *dispatcher) takeTurn(t turn, now time.Time) attempt {
+	it := d.startAttempt(t.partition, now)
+	d.runQueue.endTurn(t, it)
+	return attempt{partition: t.partition, item: it}
 }
 
 // startAttempt starts the next runnable record of s, or returns nil.
@@ -132,13 +122,14 @@ func (d *dispatcher) startAttempt(s *partitionState, now time.Time) *window.Item
 // fillBatch starts the attempts that can share a call with first.
 func (d *dispatcher) fillBatch(first attempt, now time.Time) (batch []attempt) {
 	batch = append(batch, first)
-	for limit := min(d.cfg.batchLimit(first.item, first.item.Attempt), d.maxBatchSize); len(batch) < limit && d.runQueue.head != nil; {
-		s := d.runQueue.head
+	for limit := min(d.cfg.batchLimit(first.item, first.item.Attempt), d.maxBatchSize); len(batch) < limit && !d.runQueue.isEmpty(); {
+		t := d.runQueue.next()
+		s := t.partition
 		d.keyClaims.deferClaimedKeys(s, now)
 		if number, alone, ok := s.window.Peek(now); ok && (alone || d.cfg.batchLimit(s.window.Next(), number) <= len(batch)) {
 			break
 		}
-		if a := d.startFirstInQueue(now); a.item != nil {
+		if a := d.takeTurn(t, now); a.item != nil {
 			batch, limit = append(batch, a), min(limit, d.cfg.batchLimit(a.item, a.item.Attempt))
 		}
 	}

@@ -10,37 +10,12 @@ import (
 // A dispatchState is the dispatcher's state for one partition.
 type dispatchState struct {
 	paused             bool // in the consumer
-	inRunQueue         bool
-	hasSecondStart     bool // the partition stays at the head of the run queue for one more attempt
-	nextInRunQueue     *partitionState
+	turns              turnState
 	staleHandlers      int         // handlers from an earlier assignment that must return before new ones start
 	staleHandlersTimer *time.Timer // ends the wait for staleHandlers
 	interrupts         interruptPool
 	wakeupTimer        *time.Timer
 	wakeupAt           time.Time // when wakeupTimer fires; zero if it does not
-}
-
-// A runQueue lists the partitions that may have runnable records, in FIFO order. It is linked
-// through dispatchState.nextInRunQueue.
-type runQueue struct{ head, tail *partitionState }
-
-// push appends s unless it is already in the queue.
-func (q *runQueue) push(s *partitionState) {
-	if s.dispatch.inRunQueue {
-		return
-	}
-	if q.head == nil {
-		q.head = s
-	} else {
-		q.tail.dispatch.nextInRunQueue = s
-	}
-	q.tail, s.dispatch.inRunQueue = s, true
-}
-
-// pop removes the first partition. The queue must not be empty.
-func (q *runQueue) pop() {
-	s := q.head
-	q.head, s.dispatch.nextInRunQueue, s.dispatch.inRunQueue = s.dispatch.nextInRunQueue, nil, false
 }
 
 // addPartition follows the addition of a partition. If handlers from an earlier assignment are still

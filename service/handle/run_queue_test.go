@@ -1,0 +1,90 @@
+package handle_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+)
+
+const (
+	turnTestBacklogs = 40
+	turnTestCallTime = 10 * time.Millisecond
+)
+
+// startBesideBacklogs starts one worker on "orders" and on a topic whose partitions have backlogs. It
+// calls observe for each record.
+func (f *fixture) startBesideBacklogs(observe func(samsa.Record)) {
+	f.createTopics(samsa.TopicConfig{Name: "history", Partitions: turnTestBacklogs})
+	p, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	require.NoError(f, err)
+	recs := make([]samsa.Record, 60*turnTestBacklogs)
+	for i := range recs {
+		recs[i] = samsa.Record{Topic: "history", Partition: samsa.PartitionID(i % turnTestBacklogs)}
+	}
+	_, err = p.SendAll(f.Context(), recs)
+	require.NoError(f, err)
+	require.NoError(f, p.Close())
+
+	cfg := mailGroupConfig("history", "orders")
+	cfg.Workers = 1
+	f.startHandlers(cfg, func(_ context.Context, rec samsa.Record) error {
+		observe(rec)
+		time.Sleep(turnTestCallTime)
+		return nil
+	})
+	time.Sleep(time.Second)
+}
+
+// The live partition receives ten records in the time that each backlog needs for one call.
+func TestLivePartitionKeepsUpBesideManyBacklogs(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		const sends = 50
+		delays := make(chan time.Duration, sends)
+		f.startBesideBacklogs(func(rec samsa.Record) {
+			if rec.Topic == "orders" {
+				delays <- time.Since(rec.Time)
+			}
+		})
+		for range sends {
+			f.send("orders", "tea")
+			time.Sleep(4 * turnTestCallTime)
+		}
+		require.Len(f, delays, sends)
+		for range sends {
+			require.LessOrEqual(f, <-delays, 3*turnTestCallTime)
+		}
+	})
+}
+
+func TestBacklogsKeepHalfOfTheCallsBesideBusyLivePartition(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		const rounds = 5
+		var mu sync.Mutex
+		var calls [turnTestBacklogs]int
+		f.startBesideBacklogs(func(rec samsa.Record) {
+			if rec.Topic == "orders" {
+				f.send("orders", "next") // the partition always has a runnable record
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			calls[rec.Partition]++
+		})
+		countCalls := func() [turnTestBacklogs]int {
+			mu.Lock()
+			defer mu.Unlock()
+			return calls
+		}
+		f.produce(keyed("ann", "first"), keyed("bob", "first"))
+		before := countCalls()
+		time.Sleep(rounds * 2 * (turnTestBacklogs + 1) * turnTestCallTime)
+		for p, n := range countCalls() {
+			require.InDelta(f, rounds, n-before[p], 1, "partition %d", p)
+		}
+	})
+}
