@@ -49,8 +49,7 @@ type stream struct {
 	pace.Pace
 	busy bool
 
-	liveTurns, backlogTurns int  // see order
-	backlogOverdue          bool // the last response had no space for any backlog
+	order fetchOrder
 
 	lastPoll     *idle.Poll
 	lastRequests []partition.ReadPartition // of lastPoll, in the order of the cursors
@@ -58,12 +57,13 @@ type stream struct {
 
 // requestStatus tracks one of the two request streams of a cursor.
 type requestStatus struct {
-	inFlight   bool
-	backoff    time.Duration
-	retryAt    time.Time
-	timeout    time.Duration // for the next batch; the stream's own shrinks whenever a smaller one arrives
-	err        error         // a failure that retrying is unlikely to fix
-	hasBacklog bool          // the last records ended before the log did
+	inFlight bool
+	backoff  time.Duration
+	retryAt  time.Time
+	timeout  time.Duration // for the next batch; the stream's own shrinks whenever a smaller one arrives
+	err      error         // a failure that retrying is unlikely to fix
+	lag      log.Offset    // offsets left to read after the last response; zero for a sweep
+	skips    int           // consecutive responses that had no space for those offsets
 }
 
 func (c *cursor) statusOf(sweep bool) *requestStatus {
@@ -192,7 +192,7 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 		f.streams[id] = s
 	}
 	s.busy = true
-	out := &fetch{streamID: id, requests: s.order(requests, id.sweep)}
+	out := &fetch{streamID: id, requests: s.order.arrange(requests, id.sweep)}
 	req := partition.ReadRequest{MaxWaitMs: int32(fetchMaxWait.Milliseconds()), MinBytes: 1, MaxBytes: int32(s.Bytes())}
 	positions := make([]log.Offset, len(requests))
 	timeout := s.Limit()
@@ -226,50 +226,6 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 		case <-ctx.Done():
 		}
 	})
-}
-
-// order returns the requests in the order in which the leader should fill its response. The partitions
-// without a backlog come first, unless they have filled the last response. Each group takes turns.
-func (s *stream) order(requests []request, sweep bool) []request {
-	var live, backlogs []request
-	for _, r := range requests {
-		if r.cursor.statusOf(sweep).hasBacklog {
-			backlogs = append(backlogs, r)
-		} else {
-			live = append(live, r)
-		}
-	}
-	if s.backlogOverdue {
-		return slices.Concat(rotated(backlogs, s.backlogTurns), rotated(live, s.liveTurns))
-	}
-	return slices.Concat(rotated(live, s.liveTurns), rotated(backlogs, s.backlogTurns))
-}
-
-func rotated(requests []request, by int) []request {
-	first := by % max(len(requests), 1)
-	return slices.Concat(requests[first:], requests[:first])
-}
-
-// noteTurns follows a response, after the cursors have moved.
-func (s *stream) noteTurns(done *fetch) {
-	var skippedBacklog, servedBacklog bool
-	for i, data := range done.data {
-		c := done.requests[i].cursor
-		status := c.statusOf(done.sweep)
-		if len(data) == 0 {
-			skippedBacklog = skippedBacklog || status.hasBacklog
-			continue
-		}
-		servedBacklog = servedBacklog || status.hasBacklog
-		status.hasBacklog = !done.sweep && c.Next < done.answers[i].Stable()
-	}
-	if !s.backlogOverdue {
-		s.liveTurns++
-	}
-	s.backlogOverdue = skippedBacklog && !servedBacklog && !s.backlogOverdue
-	if !s.backlogOverdue {
-		s.backlogTurns++
-	}
 }
 
 // verifyTruncation turns an answer whose high watermark is below position into a retriable failure,
@@ -325,7 +281,7 @@ func (f *fetcher) handleFetch(done *fetch) {
 		status.backoff = min(max(2*status.backoff, initialBackoff), maxBackoff)
 		status.retryAt = now.Add(status.backoff)
 	}
-	s.noteTurns(done)
+	s.order.noteResponse(done)
 }
 
 func (f *fetcher) handleAnswer(sweep bool, r request, a partition.ReadAnswer, data []byte) error {
