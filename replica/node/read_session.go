@@ -55,7 +55,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 		k.add(&part, replica.FetchPartition{ID: p.ID, Fetch: p.From, MaxBytes: p.MaxBytes, HighWatermark: p.From})
 	}
 	timeout := time.Duration(req.MaxWaitMs) * time.Millisecond
-	if len(resp.Partitions) > 0 || k.backlogs.queue.Len() > 0 {
+	if len(resp.Partitions) > 0 || !k.backlogs.isEmpty() {
 		timeout = 0
 	}
 	if !k.waitForUpdate(ctx, n, timeout) {
@@ -110,7 +110,7 @@ func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.Session
 		}
 		s.Budget -= len(s.Data[0])
 	}
-	k.backlogs.overdue = !servedBacklog && s.Budget <= 0 && k.backlogs.queue.Len() > 0
+	k.backlogs.noteResponse(s.Budget <= 0, servedBacklog)
 	return data
 }
 

@@ -8,16 +8,24 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// minBacklogOffsets is the distance from the end of the log at which a consumer's read is a backlog.
-const minBacklogOffsets = 256
+const (
+	minBacklogOffsets = 256      // distance from the end of the log at which a request is a backlog
+	minBurstBytes     = 64 << 10 // size of the unread batches at which any other read is a burst
+)
 
-// sessionBacklogs holds the backlogs of a consumer's session, in the order of their requests. They get
-// the space that the other partitions leave in a response, so that a live partition does not wait for
-// one response per backlog. The zero value is ready to use. The session's requestLock guards it.
+// sessionBacklogs holds the large reads of a consumer's session. They get the space that the other
+// partitions leave in a response, so that a live partition does not wait for one response per backlog.
+// The zero value is ready to use. The session's requestLock guards it.
+//
+// A burst may be a single large record of a live partition, so it does not queue behind the lagging
+// partitions. The two queues are first in alternate responses.
 type sessionBacklogs struct {
-	queue    list.List // of sessionRead
-	elements map[partition.ID]*list.Element
-	overdue  bool // the last response had no space for a backlog, so one is first in the next
+	lagging readQueue // partitions that were far from their end when they were requested
+	bursts  readQueue // partitions that were not, but have many bytes to read
+
+	burstsFirst bool
+	saturated   bool // the last response was full
+	overdue     bool // it had no space for either queue, so one read is first in the next
 }
 
 type sessionRead struct {
@@ -35,36 +43,87 @@ func (k *consumerSession) add(part *local.Part, request replica.FetchPartition) 
 		k.Watch(replica.FetchNumber{}, part, request) // wakes the session at once if records are available
 		return
 	}
-	b := &k.backlogs
-	if b.elements == nil {
-		b.elements = make(map[partition.ID]*list.Element)
-	}
-	b.elements[request.ID] = b.queue.PushBack(sessionRead{*part, request})
+	k.backlogs.lagging.push(sessionRead{*part, request})
 }
 
 // remove removes a partition from the session, if it is there.
 func (k *consumerSession) remove(id partition.ID) {
 	k.Forget(id)
-	if e := k.backlogs.elements[id]; e != nil {
-		k.backlogs.take(e)
-	}
+	k.backlogs.lagging.remove(id)
+	k.backlogs.bursts.remove(id)
 }
 
 // takeNext removes and returns the partition to read next, and reports whether it is a backlog.
 func (k *consumerSession) takeNext() (next sessionRead, isBacklog, ok bool) {
-	first := k.backlogs.queue.Front()
-	if first == nil || !k.backlogs.overdue {
-		next.part, next.request, ok = k.TakeFirst()
+	b := &k.backlogs
+	if !b.overdue || b.isEmpty() {
+		if next, ok = k.takeLive(); ok {
+			return next, false, true
+		}
 	}
-	if ok || first == nil {
-		return next, false, ok
+	if b.isEmpty() {
+		return sessionRead{}, false, false
 	}
-	k.backlogs.overdue = false
-	return k.backlogs.take(first), true, true
+	b.overdue = false
+	if b.lagging.isEmpty() || (b.burstsFirst && !b.bursts.isEmpty()) {
+		return b.bursts.pop(), true, true
+	}
+	return b.lagging.pop(), true, true
 }
 
-func (b *sessionBacklogs) take(e *list.Element) sessionRead {
-	read := b.queue.Remove(e).(sessionRead)
-	delete(b.elements, read.request.ID)
+// takeLive removes and returns the first ready partition that has no burst, and queues the bursts
+// before it. Measuring a read may cost I/O, so only a saturated session has bursts.
+func (k *consumerSession) takeLive() (next sessionRead, ok bool) {
+	for {
+		next.part, next.request, ok = k.TakeFirst()
+		if !ok || !k.backlogs.saturated || !next.isBurst() {
+			return next, ok
+		}
+		k.backlogs.bursts.push(next)
+	}
+}
+
+func (r *sessionRead) isBurst() bool {
+	size, err := r.part.Copy.Log.SizeFrom(r.part.From)
+	return err == nil && size >= minBurstBytes // the read reports the error
+}
+
+func (b *sessionBacklogs) isEmpty() bool { return b.lagging.isEmpty() && b.bursts.isEmpty() }
+
+// noteResponse follows the reads for a response.
+func (b *sessionBacklogs) noteResponse(full, servedBacklog bool) {
+	b.saturated = full
+	b.overdue = full && !servedBacklog && !b.isEmpty()
+	if servedBacklog {
+		b.burstsFirst = !b.burstsFirst
+	}
+}
+
+// A readQueue is a FIFO queue with at most one read per partition. The zero value is an empty queue.
+type readQueue struct {
+	reads    list.List // of sessionRead
+	elements map[partition.ID]*list.Element
+}
+
+func (q *readQueue) isEmpty() bool { return q.reads.Len() == 0 }
+
+func (q *readQueue) push(read sessionRead) {
+	if q.elements == nil {
+		q.elements = make(map[partition.ID]*list.Element)
+	}
+	q.elements[read.request.ID] = q.reads.PushBack(read)
+}
+
+// pop removes and returns the first read. The queue must not be empty.
+func (q *readQueue) pop() sessionRead {
+	read := q.reads.Front().Value.(sessionRead)
+	q.remove(read.request.ID)
 	return read
+}
+
+func (q *readQueue) remove(id partition.ID) {
+	if e := q.elements[id]; e != nil {
+		q.reads.Remove(e)
+		delete(q.elements, id)
+	}
 }
