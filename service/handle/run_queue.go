@@ -1,25 +1,38 @@
 package handle
 
-import "github.com/samsalog/samsa/service/handle/window"
+import (
+	"cmp"
+	"container/heap"
+
+	"github.com/samsalog/samsa/service/handle/window"
+)
 
 // A runQueue decides which partition starts the next attempt. All partitions that may have runnable
-// records take regular turns, in FIFO order. A partition with less than half of their average load
-// also gets extra turns, which alternate with the regular ones. With regular turns alone, a live
+// records take regular turns, in FIFO order. After each of those, the partition with the lightest load
+// gets an extra turn, if it has less than half of the average. With regular turns alone, a live
 // partition beside hundreds of backlogs would receive records faster than it gets turns.
 //
 // The zero value is an empty queue.
 type runQueue struct {
-	regular      partitionQueue
-	extra        partitionQueue // may have partitions that no longer qualify; next skips them
-	totalLoad    int            // of the partitions in regular
-	extraTurnDue bool           // the last attempt started in a regular turn
+	head, tail *partitionState // linked through turnState.next
+	length     int
+	totalLoad  int
+
+	light        lightPartitions // the queued partitions that had a light load when they were pushed
+	arrivals     uint64          // number of additions to light
+	extraTurnDue bool            // the last attempt started in a regular turn
 }
 
 // A turnState is the run queue's state for one partition.
 type turnState struct {
-	regular, extra queueLink
-	load           int  // the partition's part of runQueue.totalLoad
+	isQueued       bool
 	hasSecondStart bool // the partition keeps its regular turn for one more attempt
+	next           *partitionState
+	load           int // the partition's part of runQueue.totalLoad
+
+	isLight bool   // it is in runQueue.light
+	index   int    // in runQueue.light
+	arrival uint64 // orders equal loads
 }
 
 // A turn entitles a partition to start one attempt.
@@ -28,26 +41,56 @@ type turn struct {
 	isExtra   bool
 }
 
-func (q *runQueue) isEmpty() bool { return q.regular.length == 0 }
+func (q *runQueue) isEmpty() bool { return q.head == nil }
 
-// push adds s unless it is already in the queue, and updates its load.
+// push appends s unless it is already in the queue, and updates its load.
 func (q *runQueue) push(s *partitionState) {
-	q.regular.push(s, &s.dispatch.turns.regular)
-	q.setLoad(s, loadOf(s))
-	if q.hasLightLoad(s) {
-		q.extra.push(s, &s.dispatch.turns.extra)
+	turns := &s.dispatch.turns
+	if !turns.isQueued {
+		if q.head == nil {
+			q.head = s
+		} else {
+			q.tail.dispatch.turns.next = s
+		}
+		q.tail = s
+		q.length++
+		turns.isQueued = true
+	}
+	load := loadOf(s)
+	q.totalLoad += load - turns.load
+	turns.load = load
+	switch {
+	case turns.isLight:
+		heap.Fix(&q.light, turns.index)
+	case q.hasLightLoad(s):
+		q.arrivals++
+		turns.arrival = q.arrivals
+		heap.Push(&q.light, s)
 	}
 }
 
-// next returns the next turn, which stays the next one until endTurn. The queue must not be empty.
-func (q *runQueue) next() turn {
-	for q.extraTurnDue && q.extra.length > 0 {
-		if s := q.extra.first(); q.hasLightLoad(s) {
-			return turn{partition: s, isExtra: true}
-		}
-		q.extra.pop()
+// pop removes the first partition.
+func (q *runQueue) pop() {
+	turns := &q.head.dispatch.turns
+	q.removeFromLight(q.head)
+	q.head = turns.next
+	q.length--
+	q.totalLoad -= turns.load
+	*turns = turnState{}
+}
+
+func (q *runQueue) removeFromLight(s *partitionState) {
+	if s.dispatch.turns.isLight {
+		heap.Remove(&q.light, s.dispatch.turns.index)
 	}
-	return turn{partition: q.regular.first()}
+}
+
+// next returns the next turn. The queue must not be empty.
+func (q *runQueue) next() turn {
+	if q.extraTurnDue && len(q.light) > 0 && q.hasLightLoad(q.light[0]) {
+		return turn{partition: q.light[0], isExtra: true}
+	}
+	return turn{partition: q.head}
 }
 
 // endTurn follows a turn in which the given record has started, or none if it is nil.
@@ -55,33 +98,23 @@ func (q *runQueue) next() turn {
 // A record that blocks others with its key earns its partition a second start in a regular turn.
 // Otherwise a partition with a frequent key would fall behind, and end a backlog on a single worker.
 func (q *runQueue) endTurn(t turn, started *window.Item) {
-	if t.isExtra {
-		q.extra.pop()
-	} else {
-		turns := &t.partition.dispatch.turns
-		turns.hasSecondStart = started != nil && started.BlocksKey() && !turns.hasSecondStart
-		if !turns.hasSecondStart {
-			q.regular.pop()
-			q.setLoad(t.partition, 0)
-		}
+	turns := &t.partition.dispatch.turns
+	switch {
+	case t.isExtra:
+		q.removeFromLight(t.partition)
+	case started != nil && started.BlocksKey() && !turns.hasSecondStart:
+		turns.hasSecondStart = true
+	default:
+		q.pop()
 	}
 	if started != nil {
 		q.extraTurnDue = !t.isExtra
 		q.push(t.partition)
 	}
-	for q.isEmpty() && q.extra.length > 0 {
-		q.extra.pop() // do not retain partitions that are gone
-	}
-}
-
-func (q *runQueue) setLoad(s *partitionState, load int) {
-	q.totalLoad += load - s.dispatch.turns.load
-	s.dispatch.turns.load = load
 }
 
 func (q *runQueue) hasLightLoad(s *partitionState) bool {
-	turns := &s.dispatch.turns
-	return turns.regular.isQueued() && 2*turns.load*q.regular.length < q.totalLoad
+	return 2*s.dispatch.turns.load*q.length < q.totalLoad
 }
 
 // loadOf returns the number of unfinished records of s. A paused partition counts as a full window,
@@ -94,41 +127,34 @@ func loadOf(s *partitionState) int {
 	return open
 }
 
-// A partitionQueue is a FIFO queue that is linked through its partitions, so it does not allocate.
-type partitionQueue struct {
-	head, tail *queueLink
-	length     int
+// lightPartitions is a [heap.Interface] with the lightest load first.
+type lightPartitions []*partitionState
+
+func (h lightPartitions) Len() int { return len(h) }
+
+func (h lightPartitions) Less(i, j int) bool {
+	a, b := &h[i].dispatch.turns, &h[j].dispatch.turns
+	return cmp.Or(cmp.Compare(a.load, b.load), cmp.Compare(a.arrival, b.arrival)) < 0
 }
 
-// A queueLink is a partition's place in one partitionQueue.
-type queueLink struct {
-	partition *partitionState // nil unless it is in the queue
-	next      *queueLink
+func (h lightPartitions) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].dispatch.turns.index = i
+	h[j].dispatch.turns.index = j
 }
 
-func (l *queueLink) isQueued() bool { return l.partition != nil }
-
-func (q *partitionQueue) first() *partitionState { return q.head.partition }
-
-// push appends s through its link, unless it is already in the queue.
-func (q *partitionQueue) push(s *partitionState, link *queueLink) {
-	if link.isQueued() {
-		return
-	}
-	link.partition = s
-	if q.head == nil {
-		q.head = link
-	} else {
-		q.tail.next = link
-	}
-	q.tail = link
-	q.length++
+func (h *lightPartitions) Push(x any) {
+	s := x.(*partitionState)
+	s.dispatch.turns.isLight = true
+	s.dispatch.turns.index = len(*h)
+	*h = append(*h, s)
 }
 
-// pop removes the first partition. The queue must not be empty.
-func (q *partitionQueue) pop() {
-	link := q.head
-	q.head = link.next
-	*link = queueLink{}
-	q.length--
+func (h *lightPartitions) Pop() any {
+	last := len(*h) - 1
+	s := (*h)[last]
+	(*h)[last] = nil
+	*h = (*h)[:last]
+	s.dispatch.turns.isLight = false
+	return s
 }

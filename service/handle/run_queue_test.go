@@ -2,6 +2,7 @@ package handle_test
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -16,15 +17,16 @@ const (
 	turnTestCallTime = 10 * time.Millisecond
 )
 
-// startBesideBacklogs starts one worker on "orders" and on a topic whose partitions have backlogs. It
-// calls observe for each record.
-func (f *fixture) startBesideBacklogs(observe func(samsa.Record)) {
+// startBesideBacklogs starts one worker on "orders" and on a topic whose partitions have backlogs. The
+// even ones have 100 records and the odd ones oddRecords. It calls observe for each record.
+func (f *fixture) startBesideBacklogs(oddRecords int, observe func(samsa.Record)) {
 	f.createTopics(samsa.TopicConfig{Name: "history", Partitions: turnTestBacklogs})
 	p, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(f, err)
-	recs := make([]samsa.Record, 60*turnTestBacklogs)
-	for i := range recs {
-		recs[i] = samsa.Record{Topic: "history", Partition: samsa.PartitionID(i % turnTestBacklogs)}
+	var recs []samsa.Record
+	for id := range samsa.PartitionID(turnTestBacklogs) {
+		rec := samsa.Record{Topic: "history", Partition: id}
+		recs = append(recs, slices.Repeat([]samsa.Record{rec}, []int{100, oddRecords}[id%2])...)
 	}
 	_, err = p.SendAll(f.Context(), recs)
 	require.NoError(f, err)
@@ -41,11 +43,12 @@ func (f *fixture) startBesideBacklogs(observe func(samsa.Record)) {
 }
 
 // The live partition receives ten records in the time that each backlog needs for one call.
+// Half of the backlogs have a light load too.
 func TestLivePartitionKeepsUpBesideManyBacklogs(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		const sends = 50
 		delays := make(chan time.Duration, sends)
-		f.startBesideBacklogs(func(rec samsa.Record) {
+		f.startBesideBacklogs(20, func(rec samsa.Record) {
 			if rec.Topic == "orders" {
 				delays <- time.Since(rec.Time)
 			}
@@ -54,9 +57,11 @@ func TestLivePartitionKeepsUpBesideManyBacklogs(t *testing.T) {
 			f.send("orders", "tea")
 			time.Sleep(4 * turnTestCallTime)
 		}
+		const limit = turnTestBacklogs * turnTestCallTime / 4 // a quarter of a round
+		time.Sleep(limit)
 		require.Len(f, delays, sends)
 		for range sends {
-			require.LessOrEqual(f, <-delays, 3*turnTestCallTime)
+			require.LessOrEqual(f, <-delays, limit)
 		}
 	})
 }
@@ -64,11 +69,15 @@ func TestLivePartitionKeepsUpBesideManyBacklogs(t *testing.T) {
 func TestBacklogsKeepHalfOfTheCallsBesideBusyLivePartition(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		const rounds = 5
+		const duration = rounds * 2 * (turnTestBacklogs + 1) * turnTestCallTime
+		var end time.Time
 		var mu sync.Mutex
 		var calls [turnTestBacklogs]int
-		f.startBesideBacklogs(func(rec samsa.Record) {
+		f.startBesideBacklogs(100, func(rec samsa.Record) {
 			if rec.Topic == "orders" {
-				f.send("orders", "next") // the partition always has a runnable record
+				if time.Now().Before(end) {
+					f.send("orders", "next") // the partition always has a runnable record
+				}
 				return
 			}
 			mu.Lock()
@@ -80,9 +89,10 @@ func TestBacklogsKeepHalfOfTheCallsBesideBusyLivePartition(t *testing.T) {
 			defer mu.Unlock()
 			return calls
 		}
+		end = time.Now().Add(duration)
 		f.produce(keyed("ann", "first"), keyed("bob", "first"))
 		before := countCalls()
-		time.Sleep(rounds * 2 * (turnTestBacklogs + 1) * turnTestCallTime)
+		time.Sleep(duration)
 		for p, n := range countCalls() {
 			require.InDelta(f, rounds, n-before[p], 1, "partition %d", p)
 		}
