@@ -33,6 +33,9 @@ func (c *Consumer) nextBatch(ctx context.Context, readSize int) (readyBatch, err
 			return readyBatch{}, err
 		}
 		c.turns.setReadSize(readSize)
+		if c.transactor != nil && c.transactor.hasRecordToRetry() {
+			c.turns.endTurn() // polls may have shrunk to one record, so a whole turn would delay each retry
+		}
 		if p := c.nextReadyPartition(c.nowForLeaseCheck()); p != nil {
 			rb := readyBatch{p, p.generation, p.buffer[0], p.nextOffset, p.reader}
 			c.mu.Unlock()

@@ -121,6 +121,15 @@ func (o *TransactionalOffsets) GrowPolls() {
 	}
 }
 
+// hasRecordToRetry reports whether a record that has timed out is yet to be delivered again. The caller
+// must hold mu.
+func (o *TransactionalOffsets) hasRecordToRetry() bool {
+	return len(o.timedOut) > 0 && slices.ContainsFunc(o.c.partitions, func(p *partitionState) bool {
+		r, ok := o.timedOut[p.id]
+		return ok && p.nextOffset <= r.offset && !p.suspended()
+	})
+}
+
 // CountTimeout follows ShrinkPolls if the application has caused the timeout. It describes the
 // transaction's first record, and returns how often that has timed out although polls could not
 // shrink any further.

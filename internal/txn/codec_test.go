@@ -72,6 +72,9 @@ func codecCases(t testing.TB) []codecCase {
 		newCodecCase(t, "EndResponse/deferred", EndResponse{3, id, Aborted, true}, DecodeEndResponse),
 		newCodecCase(t, "OrphanRequest", OrphanRequest{ResolveRequest{3, left}, true, 4, 5, "n"}, DecodeOrphanRequest),
 		newCodecCase(t, "MarkRequest/readable", MarkRequest{left, 3, log.Marker{Serial: 6}, true, true, &[]MarkTarget{{left.Partition, 4}, {}}}, DecodeMarkRequest),
+
+		newCodecCase(t, "VerdictRequest", VerdictRequest{id}, DecodeVerdictRequest),
+		newCodecCase(t, "VerdictResponse", VerdictResponse{3, true}, DecodeVerdictResponse),
 	}
 }
 
