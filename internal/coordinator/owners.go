@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -21,15 +22,19 @@ func (t *Transactions) SetMember(group, member string, present bool) {
 	}
 }
 
-// BrokersChanged stores the registered brokers, and calls [Transactions.CheckOwners].
-func (t *Transactions) BrokersChanged(now time.Time, brokers []partition.Broker) {
-	t.brokers = brokers
-	t.CheckOwners(now)
+// CheckOwners aborts the open transactions of members that have been removed.
+func (t *Transactions) CheckOwners(now time.Time) {
+	for _, name := range slices.Sorted(maps.Keys(t.ownedByMembers)) {
+		if !t.members[t.coordinator(name).Owner()] {
+			t.checkOwner(now, name)
+		}
+	}
 }
 
-// CheckOwners aborts the open transactions whose owner's process has ended, and those of members that have
-// been removed or whose broker is fenced.
-func (t *Transactions) CheckOwners(now time.Time) {
+// BrokersChanged aborts the open transactions whose owner's process has ended, and those of members that
+// have been removed or whose broker is fenced.
+func (t *Transactions) BrokersChanged(now time.Time, brokers []partition.Broker) {
+	t.brokers = brokers
 	var names []string
 	for name, c := range t.byName {
 		if c.WatchesBrokers() {

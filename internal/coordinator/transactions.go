@@ -45,6 +45,8 @@ type Transactions struct {
 	members    map[partition.UUID]bool           // by txn.MemberOwner; see SetMember
 	localJoins map[uint64]func(txn.JoinResponse) // by token; see JoinLocally
 
+	ownedByMembers map[string]bool // the IDs whose unfinished transaction is that of a member
+
 	version    uint64          // counts the requests to commit
 	committing map[string]bool // the IDs whose commit lacks markers
 	hold       *hold           // nil unless a backup holds commits
@@ -54,6 +56,8 @@ type Transactions struct {
 func NewTransactions(sequencer *Sequencer, cfg TransactionConfig) *Transactions {
 	return &Transactions{
 		cfg: cfg, sequencer: sequencer, byName: map[string]*meteredID{}, members: map[partition.UUID]bool{},
+		ownedByMembers: map[string]bool{},
+
 		version: cfg.FirstVersion, committing: map[string]bool{}, localJoins: map[uint64]func(txn.JoinResponse){},
 	}
 }
@@ -193,6 +197,11 @@ func (t *Transactions) step(now time.Time, name string, in txn.Input) {
 		t.committing[name] = true
 	} else {
 		delete(t.committing, name)
+	}
+	if c.Unfinished() && txn.IsMemberOwner(c.Owner()) {
+		t.ownedByMembers[name] = true
+	} else {
+		delete(t.ownedByMembers, name)
 	}
 	if c.Gone() {
 		delete(t.byName, name)
