@@ -317,7 +317,7 @@ func (r *consumer) read() {
 		return
 	}
 	if r.historyVersion != r.partition.historyVersion {
-		r.historyVersion, r.nextOffset = r.partition.historyVersion, min(r.nextOffset, r.partition.highWatermark)
+		r.joinNewHistory()
 	}
 	to, epoch := r.client.lookupLeader(r.id)
 	if to == partition.NoBroker {
@@ -351,6 +351,21 @@ func (r *consumer) read() {
 		}
 		r.scheduleRead(pause)
 	})
+}
+
+// joinNewHistory moves the consumer to the history that a lossy election started. If the consumer
+// notices the election late, records of later leaders may already lie below its position. It has
+// then passed those, and an earlier leader that lacks them is stale.
+func (r *consumer) joinNewHistory() {
+	p := r.partition
+	r.historyVersion = p.historyVersion
+	r.nextOffset = min(r.nextOffset, p.highWatermark)
+	for _, b := range slices.Backward(p.committedBatches) {
+		if b.firstOffset < r.nextOffset {
+			r.leaderEpoch = max(r.leaderEpoch, b.epoch)
+			return
+		}
+	}
 }
 
 // handleOutOfRange handles an OutOfRange response. It is legitimate if the records at the

@@ -111,6 +111,7 @@ var regressionSeeds = []struct {
 	{2885777751, 5000, "a delayed crash happened after all faults had ended"},
 	{580135673, 5000, "a paused controller fenced every broker just before the final unclean election"},
 	{580236271, 5000, "an observer update erased the leader of a new voter, which then never found the controller"},
+	{101790225, 5000, "a consumer noticed a lossy election two leaders later, and asked the first of them"},
 }
 
 // A simulator runs seeds with or without conditional requests, blackouts, address faults and link
