@@ -313,9 +313,9 @@ func (t *Table[T]) Wait(ctx context.Context, rec Record) error {
 // producer. It sends a request to the controller, and one for each partition. While the topic does
 // not exist, the error matches [ErrUnknownTopic].
 //
-// Sync and OpenTable do not wait for a transaction that has not committed, unless committed records lie
-// behind it, its coordinator is unavailable, or the brokers run 0.7.0 or earlier, or Apache Kafka. So do not
-// call them inside a transaction that has written to the topic.
+// Committed records may lie behind an open transaction, so Sync and OpenTable wait for the transactions
+// that are open in the topic. Do not call them inside one that has written to it. In the topic of a
+// service.State, they skip a transaction that has not committed if no committed record lies behind it.
 //
 // With the context of a handler of package service/handle, Sync also waits for the records that earlier
 // handlers have passed to handle.Send. A handler thus sees the output of its key's earlier records.

@@ -88,7 +88,7 @@
 //	   question, which covers a transaction that has not joined (T13). Neither event proves a death,
 //	   so other owners keep their timeouts.
 //
-// A read of the latest committed state does not wait for a dead owner.
+// A read of a handler's latest committed state does not wait for a dead owner.
 //
 //	T19 Such a read may stop at the oldest open transaction if only markers, aborted batches and open
 //	   transactions lie between that and the high watermark, and none of those has committed. After the read

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -54,8 +55,12 @@ func (t *Table) awaitGoal(ctx context.Context, clusterID partition.UUID, g *sync
 }
 
 // skipUndecided lowers g, in the background, in each partition where it is held up only by transactions
-// without a verdict (rule T19 of package txn).
+// without a verdict (rule T19 of package txn). That applies only to a state, which handlers write. In
+// other topics, an application may know that a transaction is open, and rely on Sync to wait for it.
 func (t *Table) skipUndecided(ctx context.Context, g *syncGoal) {
+	if _, isState := t.router.View.Topic(topics.StateOwnerTopic(t.name)); !isState {
+		return
+	}
 	s := t.currentStatus()
 	for p, info := range g.infos {
 		goal := g.of(p)

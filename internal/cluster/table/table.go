@@ -68,8 +68,8 @@ func (t *Table) Close() {
 	<-t.stopped
 }
 
-// Sync waits until the table reflects everything that was committed before the call. It waits for an
-// open transaction only if that has committed, or committed records lie behind it.
+// Sync waits until the table reflects everything that was committed before the call. That may lie
+// behind an open transaction, so Sync waits for those too, unless [Table.skipUndecided] applies.
 func (t *Table) Sync(ctx context.Context) error {
 	if err := cluster.AwaitBufferedOutput(ctx, t.name); err != nil {
 		return err

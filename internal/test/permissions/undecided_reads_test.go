@@ -10,12 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/transactor/txtest"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
 )
 
-func TestReadsSkipAnOpenTransactionWithOnlyReadOnTheirTopic(t *testing.T) {
+func TestReadsSkipAnOpenTransactionOfAStateWithOnlyRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, samsatest.Config{Brokers: 3})
 		f.grant(onTopic(samsa.ACLRead, "wages"))
@@ -34,6 +35,14 @@ func TestReadsSkipAnOpenTransactionWithOnlyReadOnTheirTopic(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 1, value)
 
+		_, err = samsa.JSON[int]("wages").OpenTable(ctx, f.alice)
+		require.ErrorIs(t, err, context.DeadlineExceeded, "the topic is not a state's yet")
+
+		owner := topics.StateOwnerTopic("wages")
+		require.NoError(t, f.root.CreateTopic(f.ctx, samsa.TopicConfig{Name: owner, Compact: true}))
+		f.grant(onTopic(samsa.ACLRead, owner)) // part of the grant to consume
+		ctx, cancel = context.WithTimeout(f.ctx, time.Second)
+		defer cancel()
 		table, err := samsa.JSON[int]("wages").OpenTable(ctx, f.alice)
 		require.NoError(t, err)
 		defer table.Close()
