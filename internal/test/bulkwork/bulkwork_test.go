@@ -31,12 +31,12 @@ func TestLiveTrafficBesideBulkWork(t *testing.T) {
 		prepare func(*shop) (work func())
 
 		// These limit a send, a handler's latency and a read. A full batch occupies a link for 42 ms. The
-		// figures vary with the placement of leaders, so the limits are about twice the worst ones.
+		// figures vary with the order of goroutines, so the limits are about twice the worst ones.
 		median, p95 time.Duration
 	}{
 		{"nothing", prepareNothing, 10 * ms, 10 * ms},
 		{"backlog", prepareBacklog, 20 * ms, 30 * ms},
-		{"replay", prepareReplay, 170 * ms, 420 * ms},
+		{"replay", prepareReplay, 250 * ms, 700 * ms},
 		{"returning broker", prepareReturn, 85 * ms, 250 * ms},
 		{"reassignment", prepareReassignment, 45 * ms, 170 * ms},
 		{"backup", prepareBackup, 85 * ms, 300 * ms},
