@@ -42,6 +42,13 @@ type MemberInfo struct {
 	// address. It is empty if the member or its coordinator runs an earlier release, and until a new
 	// coordinator has received the member's heartbeat.
 	Host string `json:",omitempty"`
+
+	// DownBroker is the broker in the member's process, if that broker is fenced and the member is not
+	// sending heartbeats. The member keeps its partitions for at most SessionLeft, unless it recovers.
+	// Both are zero for any other member, for that of a dialled client, and if the coordinator runs an
+	// earlier release.
+	DownBroker  BrokerID      `json:"-"`
+	SessionLeft time.Duration `json:"-"`
 }
 
 // A TopicPartition identifies a partition by topic name and partition number.
@@ -109,6 +116,7 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 	for _, m := range in.Members {
 		out.Members = append(out.Members, MemberInfo{
 			ID: m.ID, InstanceID: m.Instance, Away: m.Away, Client: m.Client, Host: m.Host,
+			DownBroker: m.DownBroker, SessionLeft: m.SessionLeft,
 			Assigned: g.topicPartitions(m.Assigned), Target: g.topicPartitions(m.Target),
 		})
 	}

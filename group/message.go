@@ -2,6 +2,7 @@ package group
 
 import (
 	"slices"
+	"time"
 
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/log"
@@ -134,6 +135,11 @@ type (
 
 		Diagnostics string // from its latest heartbeat
 		Host        string // name or address of its machine; empty if unknown
+
+		// DownBroker is the member's Home if that broker is fenced and the member has no heartbeat
+		// pending. The member is then removed after SessionLeft. Only Service.Describe sets these.
+		DownBroker  partition.BrokerID
+		SessionLeft time.Duration
 	}
 
 	// ListRequest requests the groups stored in one partition of __consumer_offsets.
@@ -331,6 +337,7 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 	if m.Info.Share {
 		w.Field(7, func(w *wire.Writer) { w.Bool(true) })
 	}
+	w.Field(8, func(w *wire.Writer) { encodeDownMembers(w, m.Info.Members) })
 }
 
 // DecodeDescribeResponse decodes a whole message.
@@ -366,6 +373,8 @@ func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 			}
 		case 7:
 			m.Info.Share = r.Bool()
+		case 8:
+			decodeDownMembers(r, m.Info.Members)
 		}
 	})
 	return m, err

@@ -314,7 +314,9 @@ func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
 	errorResponse := func(code partition.Code) DescribeResponse { return DescribeResponse{Code: code} }
 	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, group, false); c != nil && !c.Gone() {
-			t.sequencer.Reply(token, DescribeResponse{Info: c.Info()})
+			info := c.Info()
+			c.describeDownMembers(&info, s.meta.Brokers(), time.Now())
+			t.sequencer.Reply(token, DescribeResponse{Info: info})
 			return
 		}
 		t.sequencer.Reply(token, DescribeResponse{Code: partition.UnknownGroup})

@@ -211,7 +211,11 @@ func (c *collector) memberInfo(m group.MemberInfo) samsa.MemberInfo {
 		}
 		return all
 	}
-	return samsa.MemberInfo{ID: m.ID, InstanceID: m.Instance, Away: m.Away, Client: m.Client, Host: m.Host, Assigned: resolveAll(m.Assigned), Target: resolveAll(m.Target)}
+	return samsa.MemberInfo{
+		ID: m.ID, InstanceID: m.Instance, Away: m.Away, Client: m.Client, Host: m.Host,
+		DownBroker: m.DownBroker, SessionLeft: m.SessionLeft,
+		Assigned: resolveAll(m.Assigned), Target: resolveAll(m.Target),
+	}
 }
 
 // resolve returns the name of a partition. ok is false if the snapshot has no such partition.
