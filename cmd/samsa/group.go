@@ -61,6 +61,9 @@ func showGroup(f *flagSet) func(*invocation) error {
 				return err
 			}
 			counted := c.countLags(info, report)
+			if c.printsForPerson() {
+				info.Status = triage.Status(info)
+			}
 			if state := triage.States(report)[info.Name]; state != "" {
 				info.Status += ", " + string(state)
 			}
@@ -137,6 +140,9 @@ func (c *invocation) writeGroupTable(info samsa.GroupInfo, lags []handle.Lag, co
 		if info.Assignor == share.AssignorName {
 			name = "(shared)"
 		}
+		if c.printsForPerson() && triage.IsDown(m) {
+			name += ", down"
+		}
 		for _, p := range m.Assigned {
 			owners[p] = name
 		}
@@ -161,6 +167,9 @@ func (c *invocation) writeGroupTable(info samsa.GroupInfo, lags []handle.Lag, co
 		state := "live"
 		if m.Away {
 			state = "away"
+		}
+		if c.printsForPerson() && triage.IsDown(m) {
+			state = fmt.Sprintf("broker %d is down", m.DownBroker)
 		}
 		memberRow(m.ID, cmp.Or(m.Client, "-"), cmp.Or(m.InstanceID, "-"), len(m.Assigned), state, cmp.Or(m.Host, cli.UnknownCell))
 	}

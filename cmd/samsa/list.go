@@ -88,7 +88,7 @@ func listGroups(f *flagSet) func(*invocation) error {
 			if g.Status == "" {
 				return []any{name, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell}
 			}
-			state, age, dead := g.Status, "-", formatCount(int64(g.DeadLetters))
+			state, age, dead := triage.Status(g.GroupInfo), "-", formatCount(int64(g.DeadLetters))
 			if handlers[name] != "" {
 				state += ", " + string(handlers[name])
 			}

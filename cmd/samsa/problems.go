@@ -26,8 +26,8 @@ func writeProblems(problems []triage.Problem, row func(...any)) {
 // problems that may be the cause. It prints nothing if none of their handlers is failing.
 func (c *invocation) printFailingHandlers(report health.Report, groups ...string) error {
 	isShown := memberOf(groups)
-	problems := slices.DeleteFunc(triage.Problems(report), func(p triage.Problem) bool {
-		return !p.IsUrgent() || p.IsFailing() && !isShown(p.Group)
+	problems := triage.Select(report, func(p triage.Problem) bool {
+		return p.IsUrgent() && (!p.IsFailing() || isShown(p.Group))
 	})
 	if !slices.ContainsFunc(problems, triage.Problem.IsFailing) {
 		return nil

@@ -2,7 +2,8 @@
 //
 // A severity describes the cluster, and scripts and alerts depend on it. A handler that fails on every record
 // is only advice there, although its application does not work. For a person it ranks below nothing but the
-// critical problems, which may be its cause.
+// critical problems, which may be its cause. Likewise, a broker that is down is only a warning, but a person
+// needs to see it before the worse problems that it causes.
 package triage
 
 import (
@@ -50,6 +51,7 @@ func States(r health.Report) map[string]State {
 type Problem struct {
 	health.Problem
 	FailingFor time.Duration // positive if the problem describes a handler that is [Failing]
+	IsPromoted bool          // the problem is listed here because it causes a later one
 }
 
 // IsFailing reports whether the problem describes a handler that is [Failing].
@@ -91,9 +93,14 @@ func (p Problem) rank() int {
 	return rankOther
 }
 
-// Problems returns the problems of a report: the critical ones, then one for each failing handler, and then the
-// rest in their own order. A failing handler is described by its retries, or else by its dead letters.
+// Problems returns all problems of a report, in the order of [Select].
 func Problems(r health.Report) []Problem {
+	return Select(r, func(Problem) bool { return true })
+}
+
+// byUrgency returns the problems of a report: the critical ones, then one for each failing handler, and then the
+// rest in their own order. A failing handler is described by its retries, or else by its dead letters.
+func byUrgency(r health.Report) []Problem {
 	unexplained := make(map[string]time.Duration)
 	for _, g := range r.Groups {
 		unexplained[g.Name] = g.FailingFor

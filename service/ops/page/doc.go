@@ -36,6 +36,9 @@
 // The topics of handlers, processes and recurring jobs count towards their group's row, and a scheduler's topics
 // and group towards their topic's. They get their own rows if that group or topic no longer exists.
 //
+// A problem follows its cause, and links only to the application's topics. A label beside a group's name,
+// such as "under-replicated", describes the replicas of the group's supporting topics, not its lag.
+//
 // # The flow
 //
 // A group points at its state, and at each topic to which its handlers have sent records or jobs. Members

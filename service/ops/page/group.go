@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/service/handle"
@@ -33,6 +34,7 @@ type groupPartitionRow struct {
 	Count  recordcount.Count // of the lag
 	Member memberDisplayName // zero if the partition is unassigned
 	Paused bool              // paused by this process's handlers
+	Down   bool              // the member's broker is down
 }
 
 // A memberDisplayName identifies a group member. Name is the member's instance ID, client name or host,
@@ -54,13 +56,16 @@ func (p *server) groupView(ctx context.Context, s *snapshot, r request) (view, e
 		}
 	}
 	g := groupPageData{groupRow: row, Process: s.processOf(name), Chart: newChart("Lag in records", row.lag)}
-	g.Problems = newProblemList(s.Report, func(p health.Problem) bool { return concernsGroup(p, name) || row.Support.isAffectedBy(p) })
+	g.Problems = newProblemList(s, func(p health.Problem) bool {
+		return concernsGroup(p, name) || row.Support.isAffectedBy(p) || row.hasLostMemberTo(p)
+	})
 	g.Cron, g.CronRequested = p.withStoredSchedule(ctx, name, row.Cron()), r.Get("outcome") == string(RunCron)
 	tabs := ""
 	if s.hasHandlers(name) {
 		tabs, g.Jobs = name, p.countJobs(ctx, name, r.isRefresh)
 	}
 	members := make(map[samsa.TopicPartition]memberDisplayName)
+	down := make(map[samsa.TopicPartition]bool)
 	for _, m := range g.Members {
 		member := newMemberDisplayName(m)
 		if g.Assignor == share.AssignorName {
@@ -68,17 +73,30 @@ func (p *server) groupView(ctx context.Context, s *snapshot, r request) (view, e
 		}
 		for _, part := range m.Assigned {
 			members[part] = member
+			down[part] = triage.IsDown(m)
 		}
 	}
 	stats, paused := p.handlerStats(name)
 	g.HandlerStats = stats
 	for i, part := range g.Partitions {
-		g.PartitionRows = append(g.PartitionRows, groupPartitionRow{part, row.partitionLags[i], members[part.TopicPartition], paused[part.TopicPartition]})
+		tp := part.TopicPartition
+		g.PartitionRows = append(g.PartitionRows, groupPartitionRow{part, row.partitionLags[i], members[tp], paused[tp], down[tp]})
 	}
 	slices.SortFunc(g.PartitionRows, func(a, b groupPartitionRow) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return view{TemplateName: "group", Title: "Group " + name, Group: tabs, AutoRefresh: true, Data: g}, nil
+}
+
+// HasDownMember reports whether a member went down with its broker.
+func (g groupRow) HasDownMember() bool { return triage.HasDownMember(g.GroupInfo) }
+
+// Takeover says when the partitions of such members will have moved, or is empty.
+func (g groupRow) Takeover() string { return triage.Takeover(g.GroupInfo) }
+
+// hasLostMemberTo reports whether p is the failure of a member's broker.
+func (g groupRow) hasLostMemberTo(p health.Problem) bool {
+	return p.Kind == health.BrokerDown && slices.ContainsFunc(g.Members, func(m samsa.MemberInfo) bool { return m.DownBroker == p.Broker })
 }
 
 // describeGroup requests a group from its coordinator. A timeout is not an error: the view shows

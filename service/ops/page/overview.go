@@ -64,7 +64,7 @@ func (p *server) overviewView(ctx context.Context, s *snapshot, r request) (view
 	q := r.query
 	o := overviewPageData{
 		Cluster: s.Cluster, Tolerance: s.Tolerance, Resize: s.resize, ResizeErr: s.resizeErr, GroupsErr: s.GroupsError,
-		Problems: newProblemList(s.Report, func(health.Problem) bool { return true }),
+		Problems: newProblemList(s, func(health.Problem) bool { return true }),
 		Filter:   strings.TrimSpace(q.Get("find")), TableState: make(map[string]string),
 	}
 	o.Transactions, o.TransactionCount = newTransactionRows(s.Report), len(s.Transactions)
@@ -153,7 +153,7 @@ func groupRank(g groupRow) int {
 	switch {
 	case g.HandlerState == triage.Failing:
 		return rankFailing
-	case g.Stalled, g.Support.Problem.Badge.Tone == toneBad:
+	case g.Stalled, g.HasDownMember(), g.Support.Problem.Badge.Tone == toneBad:
 		return rankStalled
 	case g.DeadLetters > 0:
 		return rankDeadLetters

@@ -138,7 +138,7 @@ func TestOverviewShowsToleranceAndStaysPromptDuringOutage(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		text = visibleText(s.get(200))
 		require.Contains(s, text, "Brokers that may fail now 0 ")
-		require.Contains(s, text, "orders not in sync")
+		require.Contains(s, text, "orders under-replicated")
 		require.Contains(s, text, "Broker 3 away absent")
 
 		cluster.Pause(2)

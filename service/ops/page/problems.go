@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/internal/cli/triage"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/health"
 )
 
 const (
-	maxProblemsShown   = 6 // the rest are collapsed
+	maxProblemsShown   = 6 // besides their causes; the rest are collapsed
 	maxProblemsListed  = 100
 	maxTopicsInProblem = 5 // links per problem
 )
@@ -52,26 +53,28 @@ type problemRow struct {
 	Headline    string // usually Message up to and including its first colon
 	Details     string // the rest of Message
 	RemedyParts []remedyPart
-	Topics      []string // the first few topics of Partitions, except internal ones
+	Topics      []string // the first few of the application's topics in Partitions
 }
 
 // A remedyPart is text, followed by a command unless it ends the remedy.
 type remedyPart struct{ Text, Command string }
 
-// newProblemList returns the problems for which keep returns true.
-func newProblemList(r health.Report, keep func(health.Problem) bool) problemList {
+// newProblemList returns the problems for which keep returns true, and their causes.
+func newProblemList(s *snapshot, keep func(health.Problem) bool) problemList {
 	var l problemList
-	for _, p := range triage.Problems(r) {
-		if !keep(p.Problem) {
-			continue
-		}
-		switch l.Total++; {
-		case l.Total <= maxProblemsShown:
-			l.Shown = append(l.Shown, newProblemRow(p))
+	ranked := 0 // excludes promoted causes, so that they cannot push a worse problem out of view
+	for _, p := range triage.Select(s.Report, func(p triage.Problem) bool { return keep(p.Problem) }) {
+		l.Total++
+		switch {
+		case ranked < maxProblemsShown:
+			l.Shown = append(l.Shown, newProblemRow(s, p))
 		case l.Total <= maxProblemsListed:
-			l.Collapsed = append(l.Collapsed, newProblemRow(p))
+			l.Collapsed = append(l.Collapsed, newProblemRow(s, p))
 		default:
 			l.Omitted++
+		}
+		if !p.IsPromoted {
+			ranked++
 		}
 	}
 	return l
@@ -89,7 +92,7 @@ func splitMessage(message string) (headline, details string) {
 	return headline, details
 }
 
-func newProblemRow(p triage.Problem) problemRow {
+func newProblemRow(s *snapshot, p triage.Problem) problemRow {
 	row := problemRow{Problem: p.Problem, Badge: badge{p.Label(), severityTone(p.Severity)}}
 	if p.IsFailing() {
 		row.Badge.Tone = toneBad
@@ -104,7 +107,11 @@ func newProblemRow(p triage.Problem) problemRow {
 		row.RemedyParts = append(row.RemedyParts, part)
 	}
 	for _, tp := range p.Partitions {
-		if len(row.Topics) < maxTopicsInProblem && !strings.HasPrefix(tp.Topic, "__") && !slices.Contains(row.Topics, tp.Topic) {
+		if len(row.Topics) == maxTopicsInProblem {
+			break
+		}
+		t, ok := s.topic(tp.Topic)
+		if ok && !t.Internal && t.Role == topics.Application && !slices.Contains(row.Topics, tp.Topic) {
 			row.Topics = append(row.Topics, tp.Topic)
 		}
 	}
@@ -132,7 +139,7 @@ var topicProblemLabels = map[health.Kind]struct{ text, hint string }{
 	health.LeaderCutOff:        {"writes wait", "Too few replicas can fetch from the leader."},
 	health.UnfinishedRestore:   {"restoring", "Clients wait until the restore from a backup has finished."},
 	health.Damaged:             {"damaged", "A replica is corrupt."},
-	health.UnderReplicated:     {"not in sync", "A replica is missing records, or its broker is down."},
+	health.UnderReplicated:     {"under-replicated", "A replica is missing records, or its broker is down. This is not consumer lag."},
 	health.BlockingTransaction: {"readers wait", "An unfinished transaction holds back the newest records."},
 	health.PausedState:         {"state paused", "The handlers cannot use their state."},
 	health.OverdueJobs:         {"jobs overdue", "Jobs are due, and do not reach the topic."},

@@ -192,6 +192,8 @@ func (g groupRow) Badge() badge {
 		return badge{"stalled", toneBad}
 	case g.Paused:
 		return badge{"paused", toneWarn}
+	case g.HasDownMember():
+		return badge{triage.MemberDown, toneWarn}
 	case g.HandlerState == triage.Retrying:
 		return badge{string(g.HandlerState), toneWarn}
 	case g.Status == "":

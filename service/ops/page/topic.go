@@ -49,7 +49,7 @@ func (p *server) topicView(ctx context.Context, s *snapshot, r request) (view, e
 		row = topicRowFromInfo(info)
 	}
 	t := topicPageData{topicRow: row, Chart: newChart("Records per second", row.rate)}
-	t.Problems = newProblemList(s.Report, func(p health.Problem) bool { return concernsTopic(p, name) || row.Support.isAffectedBy(p) })
+	t.Problems = newProblemList(s, func(p health.Problem) bool { return concernsTopic(p, name) || row.Support.isAffectedBy(p) })
 	damage := damageByPartition(s.Brokers, name)
 	cutOff := cutOffPartitions(s.Report.Problems, name)
 	for i, part := range row.Partitions {
