@@ -28,23 +28,14 @@ func (t *Table) All() iter.Seq2[ID, *State] {
 // Image returns an immutable view of the table. The caller supplies the fields that are not stored
 // in records. The image retains voters.
 func (t *Table) Image(cluster UUID, controller BrokerID, voters []BrokerID) Image {
-	im := Image{
-		Cluster:    cluster,
-		Offset:     t.lastAppliedOffset,
-		Controller: controller,
-		Voters:     voters,
-		Brokers:    t.Brokers(),
-		Topics:     t.Topics(),
-		Level:      t.metadataLevel,
-		Resize:     t.resize,
-		Recovery:   t.recovery(),
-
-		PinnedLeaders:  t.allPinnedLeaders(),
-		Restored:       maps.Clone(t.restored),
-		VoterPlacement: t.voterPlacement,
-		ACLsChangedAt:  t.acls.changedAt,
-		ACLsEnforced:   t.acls.enforced,
-	}
+	im := t.ImageOf(nil, nil)
+	im.Cluster = cluster
+	im.Controller = controller
+	im.Voters = voters
+	im.Topics = t.Topics()
+	im.Recovery = t.recovery()
+	im.PinnedLeaders = t.allPinnedLeaders()
+	im.Restored = maps.Clone(t.restored)
 	if len(t.placements) > 0 {
 		im.Placements = maps.Clone(t.placements)
 	}

@@ -11,17 +11,23 @@ import (
 // partitions that it has had, in ascending order. It omits the topics whose history is unknown:
 // restored ones, and those without [Table.CreatedAt].
 func (t *Table) PartitionCounts() (counts map[UUID][]int32) {
-	for id, createdAt := range t.creationOffsets {
-		if _, restored := t.restored[id]; restored || len(createdAt) < 2 || createdAt[0] == 0 || !t.topics[id].Config.Compact {
-			continue
+	for id := range t.creationOffsets {
+		if history := t.partitionCountsOf(id); history != nil {
+			counts = withEntry(counts, id, history)
 		}
-		if counts == nil {
-			counts = make(map[UUID][]int32)
-		}
-		for n := 1; n <= len(createdAt); n++ {
-			if n == len(createdAt) || createdAt[n] != createdAt[n-1] {
-				counts[id] = append(counts[id], int32(n))
-			}
+	}
+	return counts
+}
+
+// partitionCountsOf returns one entry of [Table.PartitionCounts], or nil.
+func (t *Table) partitionCountsOf(id UUID) (counts []int32) {
+	createdAt := t.creationOffsets[id]
+	if _, restored := t.restored[id]; restored || len(createdAt) < 2 || createdAt[0] == 0 || !t.topics[id].Config.Compact {
+		return nil
+	}
+	for n := 1; n <= len(createdAt); n++ {
+		if n == len(createdAt) || createdAt[n] != createdAt[n-1] {
+			counts = append(counts, int32(n))
 		}
 	}
 	return counts

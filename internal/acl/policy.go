@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A Policy is a set of ACLs and super users, and the switch that enforces them. It is immutable, and safe for
@@ -158,6 +160,19 @@ func (p *Policy) CheckPrefix(c Caller, op Operation, prefix Resource) error {
 		return nil
 	}
 	return missingPermission(c, op, Resource{prefix.Type, prefix.Name + "**"}, denial)
+}
+
+// AppendRules appends to w everything that decides for which resources of type t c may perform op.
+// The ACLs of other principals do not affect the result.
+func (p *Policy) AppendRules(w *wire.Writer, c Caller, op Operation, t ResourceType) {
+	w.Bool(p.restricts(c))
+	if !p.restricts(c) {
+		return
+	}
+	p.findRule(c, op, t, func(r *rule) bool {
+		r.encode(w)
+		return false
+	})
 }
 
 func (r *rule) denies() bool { return r.Deny }

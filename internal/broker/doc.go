@@ -13,6 +13,7 @@
 //   - The intended receiver and the sender of a request: admission.go
 //   - Authorization policies: policy.go
 //   - The ACL that each request needs: authorizer_acl.go
+//   - The metadata of dialled clients: metadata.go
 //   - Resources that ACLs hide from responses: listings.go
 //   - Whether a group is a topic's only reader: other_readers.go
 //   - Requests relayed for another principal: envelope.go

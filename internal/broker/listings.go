@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/samsalog/samsa/group"
@@ -9,7 +8,6 @@ import (
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -20,45 +18,6 @@ import (
 
 func without[E any](s []E, hidden func(E) bool) []E {
 	return slices.DeleteFunc(slices.Clone(s), hidden)
-}
-
-func withoutKeys[K comparable, V any](m map[K]V, hidden func(K) bool) map[K]V {
-	m = maps.Clone(m)
-	maps.DeleteFunc(m, func(k K, _ V) bool { return hidden(k) })
-	return m
-}
-
-// filterMetadata keeps the offsets topic, in which clients find their coordinators. A change of the ACLs
-// advances the metadata offset, so every client then gets a new image.
-func filterMetadata(a *authorizer, _ partition.MetadataRequest, im partition.Image, _ [][]byte) (partition.Image, [][]byte) {
-	if a.acls == nil {
-		return im, nil
-	}
-	im.ACLsEnforced = true // this broker may require them before the cluster's switch is on
-	hidden := make(protocol.HiddenTopics)
-	im.Topics = without(im.Topics, func(t partition.Topic) bool {
-		hide := t.Config.Name != topics.Offsets && a.hidesTopic(t.Config.Name)
-		if hide {
-			hidden.Add(t.ID)
-		}
-		return hide && !a.ownsWaitTopic(t.Config.Name)
-	})
-	isHidden := func(id partition.ID) bool { return hidden.Contains(id.Topic) }
-	im.Replication = withoutKeys(im.Replication, hidden.Contains)
-	im.Restored = withoutKeys(im.Restored, hidden.Contains)
-	im.PartitionCounts = withoutKeys(im.PartitionCounts, hidden.Contains)
-	im.Placements = withoutKeys(im.Placements, isHidden)
-	im.PinnedLeaders = without(im.PinnedLeaders, func(pin partition.PinLeader) bool { return isHidden(pin.ID) })
-	im.Recovery.MinISRWaived = without(im.Recovery.MinISRWaived, isHidden)
-	return im, hidden.Encode()
-}
-
-// ownsWaitTopic reports whether name is a wait topic of a group that the client may join. Such a topic stays in
-// the image even if it is hidden. Handlers of release 0.3.0 retry after a denial, but report a missing topic's
-// records as lost, and do not look for them again. Later releases remove it from the image themselves.
-func (a *authorizer) ownsWaitTopic(name string) bool {
-	owner, role := topics.ParseName(name)
-	return role == topics.Wait && a.acls.Allows(a.caller, acl.Read, groupResource(owner))
 }
 
 // filterMetadataSync checks the permission that the request names, now that the ACLs are up to date.

@@ -16,7 +16,7 @@ func (s *Server) allRoutes() []requestRoute {
 	node, groups := s.cfg.Node, s.cfg.Groups
 	return []requestRoute{
 		// A client cannot find any broker without these three, so they need no permission.
-		newRoute(protocol.Metadata, s.authorizeMetadata, node.HandleMetadata).withResponseFilter(filterMetadata),
+		metadataRoute{node, newRoute(protocol.Metadata, s.authorizeMetadata, node.HandleMetadata).withResponseFilter(filterMetadata)},
 		newRoute(protocol.SyncMetadata, allowAnyone, s.handleMetadataSync).withResponseFilter(s.filterMetadataSync),
 		newRoute(protocol.Ping, allowAnyone, s.handlePing),
 
@@ -103,7 +103,7 @@ type dataHandler[Req, Resp any] func(ctx context.Context, req Req, data [][]byte
 // and data in place.
 type responseFilter[Req, Resp any] func(auth *authorizer, req Req, resp Resp, data [][]byte) (Resp, [][]byte)
 
-// methodRoute is the only implementation of [requestRoute].
+// methodRoute implements [requestRoute] for any method.
 type methodRoute[Req, Resp any] struct {
 	method    *protocol.Method[Req, Resp]
 	authorize authorizationPolicy[Req, Resp]

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -22,22 +23,27 @@ import (
 
 // visibility is the part of a [metadataSnapshot] that concerns hidden topics.
 type visibility struct {
-	hidden       protocol.HiddenTopics
+	hidden       delta.HiddenTopics
 	retained     map[partition.UUID]partition.Topic
 	retainedIDs  map[string]partition.UUID
 	everEnforced bool // in this or an earlier snapshot
 }
 
 // visibilityIn returns the visibility once next has replaced s.
-func (s *metadataSnapshot) visibilityIn(next partition.Image, hidden protocol.HiddenTopics) visibility {
+func (s *metadataSnapshot) visibilityIn(next *delta.View) visibility {
+	hidden := next.Hidden
 	v := visibility{hidden: hidden, everEnforced: s.everEnforced || hidden != nil}
 	if len(hidden) == 0 {
 		return v
 	}
 	v.retained, v.retainedIDs = make(map[partition.UUID]partition.Topic), make(map[string]partition.UUID)
-	for _, t := range slices.AppendSeq(slices.Concat(s.awaited, s.image.Topics), maps.Values(s.retained)) {
+	var visible []partition.Topic
+	if !next.SharesScope(s.View) { // otherwise no visible topic has become hidden
+		visible = s.topics()
+	}
+	for _, t := range slices.AppendSeq(slices.Concat(s.awaited, visible), maps.Values(s.retained)) {
 		if hidden.Contains(t.ID) {
-			v.retained[t.ID], v.retainedIDs[t.Config.Name] = withLiveLeaders(t, next.Brokers), t.ID
+			v.retained[t.ID], v.retainedIDs[t.Config.Name] = withLiveLeaders(t, next.Head.Brokers), t.ID
 		}
 	}
 	return v

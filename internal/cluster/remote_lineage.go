@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
@@ -23,8 +24,8 @@ func (v *remoteMetadataView) allPollsFailed() bool { return v.unansweredPolls >=
 // sendPoll sends a metadata request. While some broker responds, the request is meant only for the one
 // that has registered addr, so that a copy of the cluster cannot serve it. After that anyone may,
 // because the cluster may have moved or been replaced.
-func (v *remoteMetadataView) sendPoll(ctx context.Context, addr string, req partition.MetadataRequest, detectLoss bool) (transport.Frame, error) {
-	f := protocol.Metadata.RequestFrame(req)
+func (v *remoteMetadataView) sendPoll(ctx context.Context, addr string, req delta.Poll, detectLoss bool) (transport.Frame, error) {
+	f := protocol.MetadataPoll.RequestFrame(req)
 	if _, relayed := v.link.(RelayedNode); relayed {
 		return v.link.Call(ctx, transport.Addr(addr), f)
 	}
@@ -42,11 +43,16 @@ func (v *remoteMetadataView) sendPoll(ctx context.Context, addr string, req part
 	return send(ctx, partition.Broker{Addr: addr}, f)
 }
 
-// chooseCluster returns an error unless the client follows the cluster of an image from addr.
-func (v *remoteMetadataView) chooseCluster(addr string, image *partition.Image) error {
-	current := &v.snapshot.Load().image
-	response := identity.Response{Image: image, FromSeed: slices.Contains(v.bootstrapAddrs, addr), AllFailed: v.allPollsFailed()}
-	switch v.lineage.Step(time.Now(), current, response) {
+// chooseCluster returns an error unless the client follows the cluster of a view from addr.
+func (v *remoteMetadataView) chooseCluster(addr string, next *delta.View) error {
+	snapshot := v.snapshot.Load()
+	current, image := snapshot.Head, next.Head
+	if image.Cluster != current.Cluster { // the topics matter only for a choice between two clusters
+		current.Topics = snapshot.topics()
+		image.Topics = next.Topics()
+	}
+	response := identity.Response{Image: &image, FromSeed: slices.Contains(v.bootstrapAddrs, addr), AllFailed: v.allPollsFailed()}
+	switch v.lineage.Step(time.Now(), &current, response) {
 	case identity.Stay:
 	case identity.Ignore:
 		v.caller.reportOtherCluster(v.link, addr, image.Cluster)

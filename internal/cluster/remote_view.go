@@ -8,11 +8,13 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/busy"
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/sleep"
@@ -68,6 +70,7 @@ type remoteMetadataView struct {
 	lineage         identity.Lineage
 	seedProbes      int // see probeSeed
 	nextSeedProbe   time.Time
+	needsEverything bool // an update did not fit the snapshot
 
 	// brokerAddrs has the last known address of each broker in the snapshot. A recovery from a lost
 	// quorum erases all addresses from the metadata, and the seeds may be lost brokers.
@@ -76,17 +79,33 @@ type remoteMetadataView struct {
 
 // A metadataSnapshot is an immutable version of the metadata, indexed for lookups.
 type metadataSnapshot struct {
-	*partition.Table
+	*delta.View
 	visibility
-	image    partition.Image
-	awaited  []partition.Topic // see replaced_cluster.go
-	changed  chan struct{}     // closed when a newer snapshot replaces this one
-	outdated *atomic.Bool      // set just before that; a pointer, so that an idle producer does not retain the snapshot
+	topics   func() []partition.Topic // lists them at the first call, which most snapshots never get
+	awaited  []partition.Topic        // see replaced_cluster.go
+	changed  chan struct{}            // closed when a newer snapshot replaces this one
+	outdated *atomic.Bool             // set just before that; a pointer, so that an idle producer does not retain the snapshot
+}
+
+func newMetadataSnapshot(view *delta.View) *metadataSnapshot {
+	return &metadataSnapshot{
+		View:     view,
+		topics:   sync.OnceValue(view.Topics),
+		changed:  make(chan struct{}),
+		outdated: new(atomic.Bool),
+	}
+}
+
+// image returns the snapshot's Head with its topics.
+func (s *metadataSnapshot) image() partition.Image {
+	image := s.Head
+	image.Topics = s.topics()
+	return image
 }
 
 func newRemoteMetadataView(seeds []string, l transport.Node, logger *slog.Logger) *remoteMetadataView {
 	v := &remoteMetadataView{bootstrapAddrs: slices.Clone(seeds), link: l, caller: Caller{Logger: logger}, logger: logger, pollTimeout: minPollTimeout}
-	v.snapshot.Store(&metadataSnapshot{partition.NewTable(), visibility{}, partition.Image{Offset: -1}, nil, make(chan struct{}), new(atomic.Bool)})
+	v.snapshot.Store(newMetadataSnapshot(delta.NewView()))
 	return v
 }
 
@@ -196,8 +215,11 @@ func (v *remoteMetadataView) pollMetadata(ctx context.Context, addr string, wait
 	detectLoss := v.pollTimeout >= longSilence && v.lastPoll.TimedOut() && idle.SilenceLimitOf(v.link) == 0
 	v.lastPoll = poll
 	defer func() { poll.End(err == nil) }()
-	current := v.snapshot.Load().image
-	req := partition.MetadataRequest{After: current.Offset, Controller: current.Controller, MaxWaitMs: int32(wait / time.Millisecond), Cluster: current.Cluster}
+	current := v.snapshot.Load()
+	req := current.Poll(int32(wait / time.Millisecond))
+	if v.needsEverything {
+		req.Version = delta.Version{}
+	}
 	v.unansweredPolls++
 	sent := time.Now()
 	got, err := v.sendPoll(poll, addr, req, detectLoss)
@@ -210,55 +232,57 @@ func (v *remoteMetadataView) pollMetadata(ctx context.Context, addr string, wait
 		return err
 	}
 	v.pollTimeout = max(minPollTimeout, min(v.pollTimeout, 2*time.Since(poll.SentAt(sent))))
-	image, err := protocol.Metadata.DecodeResponse(got.Head)
+	next, err := current.viewAfter(got)
 	if err != nil {
+		v.needsEverything = true
 		return err
 	}
-	for i, b := range image.Brokers {
-		if b.Addr == identity.WithheldAddr {
-			image.Brokers[i].Addr = ""
-		}
-	}
-	hidden := protocol.DecodeHiddenTopics(got.Data)
-	image.Topics = slices.DeleteFunc(image.Topics, func(t partition.Topic) bool { return hidden.Contains(t.ID) }) // sent for release 0.3.0
-	if image.Cluster == current.Cluster && image.Offset == current.Offset {
-		current.Controller, current.Voters = image.Controller, image.Voters
-		image, hidden = current, v.snapshot.Load().hidden // the response omits everything that is stored in records
-	}
-	if err = v.chooseCluster(addr, &image); err != nil {
+	if err = v.chooseCluster(addr, next); err != nil {
 		return err
 	}
-	updated, err := v.applyMetadata(image, hidden)
-	if err == nil && !updated && (image.Controller == partition.NoBroker || image.Offset < current.Offset) {
+	if next.Supersedes(current.View) {
+		v.install(next)
+	} else if next.Head.Controller == partition.NoBroker || next.Head.Offset < current.Head.Offset {
 		return errStaleBrokerMetadata
 	}
-	return err
+	v.needsEverything = false
+	return nil
+}
+
+// viewAfter returns the view that a response to the snapshot's poll describes.
+func (s *metadataSnapshot) viewAfter(response transport.Frame) (*delta.View, error) {
+	update, err := protocol.MetadataPoll.DecodeResponse(response.Head)
+	if err != nil {
+		return nil, err
+	}
+	if len(response.Data) > 0 {
+		update.Hidden = delta.DecodeHiddenTopics(response.Data)
+	}
+	for i, b := range update.Image.Brokers {
+		if b.Addr == identity.WithheldAddr {
+			update.Image.Brokers[i].Addr = ""
+		}
+	}
+	return s.Apply(update)
 }
 
 // errStaleBrokerMetadata is the result of a poll whose response has no update, from a broker that
 // either knows no controller or has older metadata than the client.
 var errStaleBrokerMetadata = errors.New("no news, and no controller or old ones")
 
-// applyMetadata installs image if it is newer than the current snapshot or of another cluster, and
-// reports whether it did. Calls must not overlap.
-func (v *remoteMetadataView) applyMetadata(image partition.Image, hidden protocol.HiddenTopics) (updated bool, err error) {
-	current := v.snapshot.Load()
-	if newer, otherCluster := image.Supersedes(current.image); !newer && otherCluster == nil {
-		return false, nil
-	}
-	table, err := partition.Restore(image)
-	if err != nil {
-		return false, err
-	}
-	addrs := make(map[partition.BrokerID]string, len(image.Brokers))
-	for _, b := range image.Brokers {
+// install replaces the current snapshot. Calls must not overlap.
+func (v *remoteMetadataView) install(view *delta.View) {
+	addrs := make(map[partition.BrokerID]string, len(view.Head.Brokers))
+	for _, b := range view.Head.Brokers {
 		addrs[b.ID] = cmp.Or(b.Addr, v.brokerAddrs[b.ID])
 	}
 	v.brokerAddrs = addrs
+	current, next := v.snapshot.Load(), newMetadataSnapshot(view)
+	next.visibility = current.visibilityIn(view)
+	next.awaited = current.topicsAwaitedIn(next)
 	current.outdated.Store(true)
-	v.snapshot.Store(&metadataSnapshot{table, current.visibilityIn(image, hidden), image, current.topicsAwaitedIn(image), make(chan struct{}), new(atomic.Bool)})
+	v.snapshot.Store(next)
 	close(current.changed)
-	return true, nil
 }
 
 func (v *remoteMetadataView) Topic(name string) (partition.Topic, bool) {
@@ -275,7 +299,7 @@ func (v *remoteMetadataView) TopicByID(id partition.UUID) (partition.Topic, bool
 	}
 	return s.TopicByID(id)
 }
-func (v *remoteMetadataView) Topics() []partition.Topic { return v.snapshot.Load().image.Topics }
+func (v *remoteMetadataView) Topics() []partition.Topic { return v.snapshot.Load().topics() }
 func (v *remoteMetadataView) State(id partition.ID) (partition.State, bool) {
 	s := v.snapshot.Load()
 	if st, ok := s.Partition(id); ok {
@@ -289,22 +313,22 @@ func (v *remoteMetadataView) State(id partition.ID) (partition.State, bool) {
 func (v *remoteMetadataView) Broker(id partition.BrokerID) (partition.Broker, bool) {
 	return v.snapshot.Load().Broker(id)
 }
-func (v *remoteMetadataView) Brokers() []partition.Broker { return v.snapshot.Load().image.Brokers }
+func (v *remoteMetadataView) Brokers() []partition.Broker { return v.snapshot.Load().Head.Brokers }
 func (v *remoteMetadataView) Controller() partition.BrokerID {
-	return v.snapshot.Load().image.Controller
+	return v.snapshot.Load().Head.Controller
 }
-func (v *remoteMetadataView) Voters() []partition.BrokerID { return v.snapshot.Load().image.Voters }
-func (v *remoteMetadataView) Cluster() partition.UUID      { return v.snapshot.Load().image.Cluster }
+func (v *remoteMetadataView) Voters() []partition.BrokerID { return v.snapshot.Load().Head.Voters }
+func (v *remoteMetadataView) Cluster() partition.UUID      { return v.snapshot.Load().Head.Cluster }
 func (v *remoteMetadataView) InTouch() bool                { return !v.disconnected.Load() }
 func (v *remoteMetadataView) Outdated() *atomic.Bool       { return v.snapshot.Load().outdated }
 func (v *remoteMetadataView) Changed() (log.Offset, <-chan struct{}) {
 	current := v.snapshot.Load()
-	return current.image.Offset, current.changed
+	return current.Head.Offset, current.changed
 }
 
-func (v *remoteMetadataView) MetadataLevel() int32     { return v.snapshot.Load().Level() }
-func (v *remoteMetadataView) Image() partition.Image   { return v.snapshot.Load().image }
-func (v *remoteMetadataView) Resize() partition.Resize { return v.snapshot.Load().Resize() }
+func (v *remoteMetadataView) MetadataLevel() int32     { return max(v.snapshot.Load().Head.Level, 1) }
+func (v *remoteMetadataView) Image() partition.Image   { return v.snapshot.Load().image() }
+func (v *remoteMetadataView) Resize() partition.Resize { return v.snapshot.Load().Head.Resize }
 func (v *remoteMetadataView) PinnedLeader(id partition.ID) partition.BrokerID {
 	return v.snapshot.Load().PinnedLeader(id)
 }
@@ -318,7 +342,7 @@ func (v *remoteMetadataView) MinISRWaived(id partition.ID) bool {
 }
 
 func (v *remoteMetadataView) RestoreMark(topic partition.UUID) (mark string, exists bool) {
-	table := v.snapshot.Load().Table
-	_, exists = table.TopicByID(topic)
-	return table.RestoreMark(topic), exists
+	s := v.snapshot.Load()
+	_, exists = s.TopicByID(topic)
+	return s.Head.Restored[topic], exists
 }

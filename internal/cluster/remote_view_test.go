@@ -113,12 +113,12 @@ func TestClientSwitchesClusterOnlyWhenNoKnownBrokerResponds(t *testing.T) {
 		require.ErrorContains(t, poll("a"), "of cluster")
 		require.NoError(t, poll("c"))
 	}
-	require.Equal(t, partition.UUID{1}, v.snapshot.Load().image.Cluster)
+	require.Equal(t, partition.UUID{1}, v.snapshot.Load().Head.Cluster)
 	images["b"], images["c"] = other, other
 	require.Error(t, poll("b"))
 	require.Error(t, poll("c"))
 	require.NoError(t, poll("a"))
-	require.Equal(t, partition.UUID{2}, v.snapshot.Load().image.Cluster)
+	require.Equal(t, partition.UUID{2}, v.snapshot.Load().Head.Cluster)
 }
 
 // Behind record batches, a response can take seconds. The client raises its timeout until it gets

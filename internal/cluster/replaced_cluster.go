@@ -21,13 +21,15 @@ import (
 var errAwaitingRestore = errors.New("the cluster was replaced by an empty one, and the topic has not been restored")
 
 // topicsAwaitedIn returns the topics that are awaited once next has replaced s.
-func (s *metadataSnapshot) topicsAwaitedIn(next partition.Image) []partition.Topic {
+func (s *metadataSnapshot) topicsAwaitedIn(next *metadataSnapshot) []partition.Topic {
 	awaited := s.awaited
-	if len(awaited) == 0 && next.Cluster != s.image.Cluster {
-		awaited = slices.DeleteFunc(slices.Clone(s.image.Topics), func(t partition.Topic) bool { return topics.IsInternal(t.Config.Name) })
+	if len(awaited) == 0 && next.Head.Cluster != s.Head.Cluster {
+		awaited = slices.DeleteFunc(slices.Clone(s.topics()), func(t partition.Topic) bool { return topics.IsInternal(t.Config.Name) })
 	}
-	inService := func(t partition.Topic) bool { return !topics.IsInternal(t.Config.Name) && next.Restored[t.ID] == "" }
-	if slices.ContainsFunc(next.Topics, inService) {
+	inService := func(t partition.Topic) bool {
+		return !topics.IsInternal(t.Config.Name) && next.Head.Restored[t.ID] == ""
+	}
+	if len(awaited) == 0 || slices.ContainsFunc(next.topics(), inService) {
 		return nil
 	}
 	return awaited
@@ -49,7 +51,7 @@ func (r *Router) expectedTopics() []partition.Topic {
 	if len(s.awaited) > 0 {
 		return s.awaited
 	}
-	return s.image.Topics
+	return s.topics()
 }
 
 // isDeleted reports whether a topic that was once in the view is gone for good.
@@ -94,7 +96,7 @@ type memberOrigin struct {
 func (m *memberOrigin) heartbeat(ctx context.Context, r *Router, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
 	req = r.withSeenOfCurrentCluster(ctx, req)
 	if v, dialled := r.View.(*remoteMetadataView); dialled {
-		image := &v.snapshot.Load().image
+		image := &v.snapshot.Load().Head
 		switch joined := m.cluster.Load(); {
 		case req.Epoch == group.Join:
 			m.cluster.Store(new(image.Cluster))

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
@@ -20,7 +20,7 @@ const baselineTimeout = time.Second
 // consumer reads all other partitions from their first record.
 type baseline struct {
 	counts atomic.Pointer[map[partition.UUID]int] // partitions by topic; nil until they are known
-	hidden protocol.HiddenTopics                  // set before counts
+	hidden delta.HiddenTopics                     // set before counts
 }
 
 func (b *baseline) store(r *Router, counts map[partition.UUID]int) {

@@ -51,15 +51,22 @@ type encodable[M any] interface {
 func declareMethod[Req, Resp any, PReq encodable[Req], PResp encodable[Resp]](
 	kind transport.Kind, name string, decodeRequest func([]byte) (Req, error), decodeResponse func([]byte) (Resp, error),
 ) *Method[Req, Resp] {
-	m := &Method[Req, Resp]{
-		Descriptor:     Descriptor{Kind: kind, Name: name},
+	d := Descriptor{Kind: kind, Name: name}
+	declaredMethods = append(declaredMethods, d)
+	return newMethod[Req, Resp, PReq, PResp](d, decodeRequest, decodeResponse)
+}
+
+// newMethod returns a method without declaring it, for other message types of a declared kind.
+func newMethod[Req, Resp any, PReq encodable[Req], PResp encodable[Resp]](
+	d Descriptor, decodeRequest func([]byte) (Req, error), decodeResponse func([]byte) (Resp, error),
+) *Method[Req, Resp] {
+	return &Method[Req, Resp]{
+		Descriptor:     d,
 		DecodeRequest:  decodeRequest,
 		DecodeResponse: decodeResponse,
 		encodeRequest:  func(req *Req, w *wire.Writer) { PReq(req).Encode(w) },
 		encodeResponse: func(resp *Resp, w *wire.Writer) { PResp(resp).Encode(w) },
 	}
-	declaredMethods = append(declaredMethods, m.Descriptor)
-	return m
 }
 
 // markCarriesBatches sets m.CarriesBatches and returns m.

@@ -5,6 +5,7 @@ import (
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/repair"
 	"github.com/samsalog/samsa/internal/share"
@@ -22,6 +23,8 @@ import (
 var (
 	// Metadata returns the cluster's metadata. It can wait for a version newer than the client's.
 	Metadata = declareMethod(32, "Metadata", partition.DecodeMetadataRequest, partition.DecodeImage)
+	// MetadataPoll is Metadata with the optional fields by which a client gets only the changes.
+	MetadataPoll = newMethod(Metadata.Descriptor, delta.DecodePoll, delta.DecodeUpdate)
 	// Ping checks that a broker is reachable.
 	Ping = declareMethod(52, "Ping", decodePingRequest, decodePingResponse)
 	// BrokerStatus returns the state that only the broker itself knows, such as its free disk space.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -22,6 +23,7 @@ import (
 type metadataCache struct {
 	mu                 sync.RWMutex // guards the fields below and some of other components; never held while waiting
 	table              *partition.Table
+	history            delta.History // of table
 	addresses          identity.AddressBook
 	changed            chan struct{} // closed and replaced at every change
 	changedFlag        *atomic.Bool  // set and replaced together with changed
@@ -54,7 +56,7 @@ func (n *Node) Apply(index log.Offset, data []byte) {
 		return
 	}
 	n.mu.Lock()
-	changes := n.table.Apply(index, records)
+	changes := n.history.Apply(n.table, index, records)
 	n.updateAddressBook()
 	n.publishACLs()
 	output := n.controller.Step(time.Now(), control.Applied{Offset: index, Changes: changes})
@@ -120,6 +122,7 @@ func (n *Node) restoreTable(index log.Offset, state []byte, ownSnapshot bool) er
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	*n.table = *table // the controller holds the pointer
+	n.history.Reset(n.table)
 	n.updateAddressBook()
 	n.publishACLs()
 	n.isrTracker.Reset()
@@ -198,6 +201,13 @@ func (p *metadataCache) Changed() (log.Offset, <-chan struct{}) {
 // voters change. The controller is not compared if the client has newer metadata, because the
 // client may then be right.
 func (n *Node) HandleMetadata(ctx context.Context, req partition.MetadataRequest) partition.Image {
+	image, _ := n.PollMetadata(ctx, req, 0)
+	return image
+}
+
+// PollMetadata is like [Node.HandleMetadata], but returns only the changes if the client's metadata
+// is recent and of the given lineage. A lineage of 0 is unknown.
+func (n *Node) PollMetadata(ctx context.Context, req partition.MetadataRequest, lineage uint64) (partition.Image, delta.Extent) {
 	waitCtx, cancel := context.WithTimeout(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond)
 	defer cancel()
 	voters := n.quorum.Status().Voters
@@ -211,32 +221,34 @@ func (n *Node) HandleMetadata(ctx context.Context, req partition.MetadataRequest
 	if err != nil && req.MaxWaitMs > 0 {
 		idle.Park(ctx, n.WhileIdle).Wait(ctx, nil)
 	}
-	image := n.metadataImage(req)
+	image, extent := n.metadataSince(req, lineage)
 	n.markWithheld(image.Brokers)
 	if q, ok := n.quorum.(historicalQuorum); ok && image.Cluster != req.Cluster {
 		image.Age = q.Age()
 		image.ReportsAge = true
 	}
-	return image
+	return image, extent
 }
 
-// metadataImage builds a metadata response. It omits the brokers and topics if the client already
-// has them.
-func (n *Node) metadataImage(req partition.MetadataRequest) partition.Image {
+// metadataSince builds a metadata response. It omits what the client already has.
+func (n *Node) metadataSince(req partition.MetadataRequest, lineage uint64) (partition.Image, delta.Extent) {
 	st := n.quorum.Status()
 	voters := make([]partition.BrokerID, 0, len(st.Voters))
 	for _, v := range st.Voters {
 		voters = append(voters, v.ID)
 	}
+	if st.Cluster != req.Cluster {
+		req.After = -1 // the offsets of two clusters are unrelated
+	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	if n.table.Offset() == req.After && st.Cluster == req.Cluster {
-		return partition.Image{Cluster: st.Cluster, Offset: req.After, Controller: n.controllerToAdvertise(st.Leader), Voters: voters}
-	}
-	image := n.table.Image(st.Cluster, n.controllerToAdvertise(st.Leader), voters)
+	image, extent := n.history.Since(n.table, req.After, lineage)
+	image.Cluster = st.Cluster
+	image.Controller = n.controllerToAdvertise(st.Leader)
+	image.Voters = voters
+	image.Predecessors = st.Predecessors
 	n.addresses.Withhold(image.Brokers)
-	image.Predecessors, image.PartitionCounts = st.Predecessors, n.table.PartitionCounts()
-	return image
+	return image, extent
 }
 
 // controllerToAdvertise returns the quorum's leader, or NoBroker if clients should not rely on it.

@@ -96,7 +96,7 @@ func TestBrokerReportsPartitionOffsetsAndMetadataChanges(t *testing.T) {
 		require.Greater(t, (<-newer).Offset, image.Offset)
 
 		// A controller change is reported even though it is not a metadata record.
-		image = n.metadataImage(partition.MetadataRequest{})
+		image = n.Image()
 		begun = time.Now()
 		old := partition.MetadataRequest{After: image.Offset, Controller: 3, MaxWaitMs: 60_000}
 		require.Equal(t, partition.BrokerID(1), n.HandleMetadata(t.Context(), old).Controller)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/busy"
 	"github.com/samsalog/samsa/internal/base/wallclock"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -188,6 +189,7 @@ func open(ctx context.Context, cfg Config, watch *latencyTrackingFS) (*Node, err
 	n.markDataDirStale = n.dir.MarkAsOldCopy
 	n.syncsAreSlow = n.dir.Journal().SlowDisk
 	cfg.Incarnation = cfg.Incarnation.WithStartCount(n.dir.Life())
+	n.history = *delta.NewHistory(cfg.Incarnation, delta.DefaultLimit)
 	n.addresses = *identity.NewAddressBook(partition.Broker{ID: cfg.Self, Addr: cfg.Addr, Incarnation: cfg.Incarnation}, identity.ListedAddrs(cfg.Voters))
 	n.controllerRunner = newControllerRunner(n.sharedNodeState)
 	n.roleChangeTracker = &roleChangeTracker{sharedNodeState: n.sharedNodeState, dirtyPartitions: roles.NewDirtySet(cfg.Self, n.table, n.dir.Has)}

@@ -3,7 +3,10 @@ package node
 import "github.com/samsalog/samsa/partition"
 
 // Image returns this broker's image of the cluster.
-func (n *Node) Image() partition.Image { return n.metadataImage(partition.MetadataRequest{After: -1}) }
+func (n *Node) Image() partition.Image {
+	image, _ := n.metadataSince(partition.MetadataRequest{After: -1}, 0)
+	return image
+}
 
 // Resize returns the cluster's most recent resize.
 func (p *metadataCache) Resize() partition.Resize {

@@ -1,0 +1,55 @@
+package delta
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"maps"
+	"slices"
+
+	"github.com/samsalog/samsa/partition"
+)
+
+// HiddenTopics is the set of topics that a metadata response omits, because the client may not
+// describe them. It is nil unless ACLs are enforced. Beside a plain image, it travels in Frame.Data.
+//
+// It holds digests of the IDs. So a client can tell that a topic which it knew has not been deleted, but
+// learns no ID that it could use in a request.
+type HiddenTopics map[topicDigest]bool
+
+type topicDigest [16]byte
+
+func digestOf(topic partition.UUID) topicDigest {
+	sum := sha256.Sum256(topic[:])
+	return topicDigest(sum[:])
+}
+
+func compareDigests(a, b topicDigest) int { return bytes.Compare(a[:], b[:]) }
+
+// Add adds a topic to the set.
+func (h HiddenTopics) Add(topic partition.UUID) { h[digestOf(topic)] = true }
+
+// Contains reports whether the set has a topic.
+func (h HiddenTopics) Contains(topic partition.UUID) bool { return len(h) > 0 && h[digestOf(topic)] }
+
+// Encode returns the Frame.Data that carries h.
+func (h HiddenTopics) Encode() [][]byte {
+	var b []byte
+	for _, digest := range slices.SortedFunc(maps.Keys(h), compareDigests) {
+		b = append(b, digest[:]...)
+	}
+	return [][]byte{b}
+}
+
+// DecodeHiddenTopics is the inverse of Encode.
+func DecodeHiddenTopics(data [][]byte) HiddenTopics {
+	if len(data) == 0 {
+		return nil
+	}
+	h := make(HiddenTopics)
+	for b := range slices.Chunk(data[0], len(topicDigest{})) {
+		var digest topicDigest
+		copy(digest[:], b)
+		h[digest] = true
+	}
+	return h
+}
