@@ -333,6 +333,15 @@ func (v *remoteMetadataView) PinnedLeader(id partition.ID) partition.BrokerID {
 	return v.snapshot.Load().PinnedLeader(id)
 }
 
+func (v *remoteMetadataView) ImageWithTopic(name string) partition.Image {
+	s := v.snapshot.Load()
+	image := s.Head
+	if t, ok := s.Topic(name); ok {
+		image.Topics = []partition.Topic{t}
+	}
+	return image
+}
+
 func (v *remoteMetadataView) Mismatch(topic partition.Topic, want partition.TopicConfig) error {
 	return v.snapshot.Load().Mismatch(topic, want)
 }

@@ -47,6 +47,15 @@ func (r *Router) MetadataLevel() int32 { return r.View.MetadataLevel() }
 // Image returns a consistent image of the client's metadata.
 func (r *Router) Image() partition.Image { return r.View.Image() }
 
+// ImageWithTopic is like [Router.Image], but may omit everything about the other topics. A caller
+// that runs at each change of the metadata uses it, so that its cost does not grow with them.
+func (r *Router) ImageWithTopic(name string) partition.Image {
+	if v, ok := r.View.(interface{ ImageWithTopic(string) partition.Image }); ok {
+		return v.ImageWithTopic(name)
+	}
+	return r.View.Image()
+}
+
 // Resize returns the cluster's most recent resize.
 func (r *Router) Resize() partition.Resize { return r.View.Resize() }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/member"
+	"github.com/samsalog/samsa/replica/quorum"
 )
 
 // metadataCache holds this broker's latest metadata. All components of a node share it and its
@@ -233,22 +234,41 @@ func (n *Node) PollMetadata(ctx context.Context, req partition.MetadataRequest, 
 // metadataSince builds a metadata response. It omits what the client already has.
 func (n *Node) metadataSince(req partition.MetadataRequest, lineage uint64) (partition.Image, delta.Extent) {
 	st := n.quorum.Status()
-	voters := make([]partition.BrokerID, 0, len(st.Voters))
-	for _, v := range st.Voters {
-		voters = append(voters, v.ID)
-	}
 	if st.Cluster != req.Cluster {
 		req.After = -1 // the offsets of two clusters are unrelated
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	image, extent := n.history.Since(n.table, req.After, lineage)
+	n.finishImage(&image, st)
+	return image, extent
+}
+
+// ImageWithTopic is like [Node.Image], but omits everything about the other topics.
+func (n *Node) ImageWithTopic(name string) partition.Image {
+	st := n.quorum.Status()
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	var ids []partition.UUID
+	if topic, ok := n.table.Topic(name); ok {
+		ids = append(ids, topic.ID)
+	}
+	image := n.table.ImageOf(ids, nil)
+	n.finishImage(&image, st)
+	return image
+}
+
+// finishImage adds the fields that are not stored in records, and withholds unconfirmed addresses.
+// The caller must hold n.mu.
+func (n *Node) finishImage(image *partition.Image, st quorum.Status) {
 	image.Cluster = st.Cluster
 	image.Controller = n.controllerToAdvertise(st.Leader)
-	image.Voters = voters
 	image.Predecessors = st.Predecessors
+	image.Voters = make([]partition.BrokerID, 0, len(st.Voters))
+	for _, v := range st.Voters {
+		image.Voters = append(image.Voters, v.ID)
+	}
 	n.addresses.Withhold(image.Brokers)
-	return image, extent
 }
 
 // controllerToAdvertise returns the quorum's leader, or NoBroker if clients should not rely on it.

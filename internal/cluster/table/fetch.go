@@ -112,7 +112,7 @@ func (f *fetcher) run(ctx context.Context) {
 func (f *fetcher) applyMetadata() {
 	mayReturn := func() bool { return f.router.AwaitsRestore(f.name) || f.router.IsHidden(f.state.topic) }
 	wasAwaited := mayReturn() // the view may change between these calls
-	image := f.router.Image()
+	image := f.router.ImageWithTopic(f.name)
 	var topic partition.Topic
 	if i := slices.IndexFunc(image.Topics, func(t partition.Topic) bool { return t.Config.Name == f.name }); i >= 0 {
 		topic = image.Topics[i]
