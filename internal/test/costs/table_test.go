@@ -124,8 +124,10 @@ var kafkaRows = []row{
 }
 
 var samsaRows = []row{
-	{"samsa.Metadata", fetchMetadata, exemptions{topics: listsAll, partitions: listsAll}},
+	{"samsa.Metadata of a new client", fetchMetadata, exemptions{topics: listsAll, partitions: listsAll}},
 	{"samsa.Metadata that is unchanged", pollMetadata, nil},
+	{"samsa.Metadata after a new topic", pollAfterNewTopic, nil},
+	{"samsa.Metadata after a change of leader", pollAfterLeaderChange, nil},
 	{"samsa.SyncMetadata", queryBroker, nil},
 	{"samsa.Ping", queryBroker, nil},
 	{"samsa.BrokerStatus", queryBroker, exemptions{topics: listsAll, partitions: listsAll}},
