@@ -6,6 +6,13 @@ import (
 	"github.com/samsalog/samsa/internal/protocol"
 )
 
+// A client's view is immutable, so an update copies the lists that it changes. The broker's work and
+// the response do not grow.
+const (
+	copiesTopicIndex = "the client copies two pointers per topic: 48 kB at 3,000 topics"
+	copiesStateList  = "the client copies one pointer per partition of the changed topic"
+)
+
 // updateView measures a poll together with the client's work on its response.
 func (f *fixture) updateView(view *delta.View) (next *delta.View, isPartial bool) {
 	f.measure(samsaKind(protocol.MetadataPoll.Descriptor), func() {

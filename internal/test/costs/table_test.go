@@ -126,8 +126,8 @@ var kafkaRows = []row{
 var samsaRows = []row{
 	{"samsa.Metadata of a new client", fetchMetadata, exemptions{topics: listsAll, partitions: listsAll}},
 	{"samsa.Metadata that is unchanged", pollMetadata, nil},
-	{"samsa.Metadata after a new topic", pollAfterNewTopic, nil},
-	{"samsa.Metadata after a change of leader", pollAfterLeaderChange, nil},
+	{"samsa.Metadata after a new topic", pollAfterNewTopic, exemptions{topics: copiesTopicIndex}},
+	{"samsa.Metadata after a change of leader", pollAfterLeaderChange, exemptions{topics: copiesTopicIndex, partitions: copiesStateList}},
 	{"samsa.SyncMetadata", queryBroker, nil},
 	{"samsa.Ping", queryBroker, nil},
 	{"samsa.BrokerStatus", queryBroker, exemptions{topics: listsAll, partitions: listsAll}},
