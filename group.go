@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -112,35 +113,58 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 			Assigned: g.topicPartitions(m.Assigned), Target: g.topicPartitions(m.Target),
 		})
 	}
+	seen := make(map[partition.ID]bool)
+	ids = slices.DeleteFunc(ids, func(id partition.ID) bool {
+		repeated := seen[id]
+		seen[id] = true
+		return repeated
+	})
 	probeCtx, cancel := context.WithTimeout(ctx, offsetGapScanTimeout)
 	defer cancel()
-	seen := make(map[partition.ID]bool)
-	for _, id := range ids {
-		if seen[id] || g.isUnknownTopic(id) {
-			continue
+	progress, err := parallel.Map(ctx, ids, func(ctx context.Context, id partition.ID) (*GroupPartition, error) {
+		commit, ok := commits[id]
+		if !ok {
+			commit.Offset = -1
 		}
-		seen[id] = true
-		t, _ := g.router.View.TopicByID(id.Topic)
-		tp := TopicPartition{Topic: t.Config.Name, Partition: id.Partition}
-		from := max(commits[id].Offset, 0)
-		p, visible, err := (&Topic{router: g.router, name: tp.Topic}).Partition(tp.Partition).requestInfo(ctx, partition.InfoRequest{FindNext: true, From: from})
-		if errors.Is(err, ErrUnknownTopic) {
-			continue
+		return g.progressIn(ctx, probeCtx, id, commit)
+	})
+	for _, gp := range progress {
+		if gp != nil {
+			out.Partitions = append(out.Partitions, *gp)
 		}
-		if err != nil {
-			return out, err
-		}
-		gp := GroupPartition{TopicPartition: tp, Committed: -1, End: p.HighWatermark, Undecided: p.HighWatermark - p.Stable}
-		if c, ok := commits[id]; ok {
-			gp.Committed, gp.Metadata = c.Offset, c.Metadata
-		}
-		from = max(from, p.Start)
-		gp.Lag, gp.Gap = g.router.Lag(probeCtx, t, id.Partition, cluster.Backlog{
-			From: from, Stable: p.Stable, End: gp.End, Visible: visible, ExpectEmpty: t.EverCompacted() || gp.End-from <= maxTransactionMarkerLag,
-		})
-		out.Partitions = append(out.Partitions, gp)
 	}
-	return out, nil
+	return out, err
+}
+
+// progressIn returns the group's progress in a partition, or nil if its topic has been deleted.
+// probeCtx limits the search for offsets without records.
+func (g *Group) progressIn(ctx, probeCtx context.Context, id partition.ID, commit offsets.Commit) (*GroupPartition, error) {
+	t, ok := g.router.View.TopicByID(id.Topic)
+	if !ok {
+		return nil, nil
+	}
+	tp := TopicPartition{Topic: t.Config.Name, Partition: id.Partition}
+	from := max(commit.Offset, 0)
+	p, visible, err := g.partition(tp).requestInfo(ctx, partition.InfoRequest{FindNext: true, From: from})
+	if errors.Is(err, ErrUnknownTopic) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	gp := &GroupPartition{
+		TopicPartition: tp, Committed: commit.Offset, Metadata: commit.Metadata,
+		End: p.HighWatermark, Undecided: p.HighWatermark - p.Stable,
+	}
+	from = max(from, p.Start)
+	gp.Lag, gp.Gap = g.router.Lag(probeCtx, t, id.Partition, cluster.Backlog{
+		From: from, Stable: p.Stable, End: gp.End, Visible: visible, ExpectEmpty: t.EverCompacted() || gp.End-from <= maxTransactionMarkerLag,
+	})
+	return gp, nil
+}
+
+func (g *Group) partition(tp TopicPartition) *Partition {
+	return (&Topic{router: g.router, name: tp.Topic}).Partition(tp.Partition)
 }
 
 const (
@@ -221,20 +245,22 @@ func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([
 		}
 		topics = slices.DeleteFunc(topics, func(name string) bool { return group.IsRequeueTopic(g.name, name) })
 	}
-	var all []Position
+	var partitions []TopicPartition
 	for _, name := range topics {
 		found, err := g.router.Find(ctx, name)
 		if err != nil {
 			return nil, g.wrapError(err)
 		}
-		for i := range found.Partitions {
-			tp := TopicPartition{Topic: name, Partition: PartitionID(i)}
-			at, err := (&Topic{router: g.router, name: name}).Partition(tp.Partition).resolveStartOffset(ctx, start)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, Position{TopicPartition: tp, Offset: at, Epoch: log.NoEpoch})
+		for n := range PartitionID(len(found.Partitions)) {
+			partitions = append(partitions, TopicPartition{Topic: name, Partition: n})
 		}
+	}
+	all, err := parallel.Map(ctx, partitions, func(ctx context.Context, tp TopicPartition) (Position, error) {
+		at, err := g.partition(tp).resolveStartOffset(ctx, start)
+		return Position{TopicPartition: tp, Offset: at, Epoch: log.NoEpoch}, err
+	})
+	if err != nil {
+		return nil, err
 	}
 	return all, nil
 }

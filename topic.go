@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
@@ -39,15 +40,11 @@ func (t *Topic) Info(ctx context.Context) (TopicInfo, error) {
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("samsa: %w", err)
 	}
-	info := TopicInfo{Config: found.Config}
-	for i := range found.Partitions {
-		p, err := t.Partition(PartitionID(i)).Info(ctx)
-		if err != nil {
-			return info, err
-		}
-		info.Partitions = append(info.Partitions, p)
-	}
-	return info, nil
+	numbers := parallel.Numbers[PartitionID](len(found.Partitions))
+	partitions, err := parallel.Map(ctx, numbers, func(ctx context.Context, n PartitionID) (PartitionInfo, error) {
+		return t.Partition(n).Info(ctx)
+	})
+	return TopicInfo{Config: found.Config, Partitions: partitions}, err
 }
 
 // Partition returns a handle for one partition, which need not exist.

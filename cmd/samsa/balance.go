@@ -1,11 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
 )
 
@@ -52,17 +54,22 @@ func balanceLeaders(*flagSet) func(*invocation) error {
 // planLeaderMoves returns a move for each partition whose first replica is in sync, but is not the
 // leader or would lose the leadership to a pinned one.
 func (c *invocation) planLeaderMoves() ([]leaderMove, error) {
-	var all []leaderMove
-	for _, topic := range append(c.client.Topics(), "__consumer_offsets") {
-		info, err := c.client.Topic(topic).Info(c.ctx)
+	names := append(c.client.Topics(), "__consumer_offsets")
+	infos, err := parallel.Map(c.ctx, names, func(ctx context.Context, topic string) (samsa.TopicInfo, error) {
+		info, err := c.client.Topic(topic).Info(ctx)
 		if errors.Is(err, samsa.ErrUnknownTopic) { // the topic was just deleted, or was never created
-			continue
-		} else if err != nil {
-			return nil, err
+			return samsa.TopicInfo{}, nil
 		}
+		return info, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var all []leaderMove
+	for i, info := range infos {
 		for _, p := range info.Partitions {
 			if first := p.Replicas[0]; (p.Leader != first || p.PinnedLeader != 0) && slices.Contains(p.ISR, first) {
-				all = append(all, leaderMove{samsa.TopicPartition{Topic: topic, Partition: p.ID}, p.Leader, first})
+				all = append(all, leaderMove{samsa.TopicPartition{Topic: names[i], Partition: p.ID}, p.Leader, first})
 			}
 		}
 	}

@@ -105,16 +105,23 @@ func (r *consumeOptions) reader(id samsa.PartitionID) *samsa.Partition {
 	return r.topic.Partition(id)
 }
 
-// resolve is like [position.resolve], but with -uncommitted all offsets count as stable.
-func (r *consumeOptions) resolve(c *invocation, pos position, id samsa.PartitionID) (resolvedPosition, error) {
-	c.resetTimeout()
-	at, err := pos.resolve(c.ctx, namedPartition{r.reader(id), r.topic.Name()})
+// resolve is like [invocation.resolveAll] for the selected partitions, but with -uncommitted all
+// offsets count as stable.
+func (r *consumeOptions) resolve(c *invocation, pos position) ([]resolvedPosition, error) {
+	var readers []namedPartition
+	for _, p := range r.partitions {
+		readers = append(readers, namedPartition{r.reader(p.ID()), r.topic.Name()})
+	}
+	all, err := c.resolveAll(pos, readers)
 	if r.uncommitted {
-		if at.stable = at.end; pos.isEnd {
-			at.offset = at.end
+		for i := range all {
+			all[i].stable = all[i].end
+			if pos.isEnd {
+				all[i].offset = all[i].end
+			}
 		}
 	}
-	return at, err
+	return all, err
 }
 
 // warnIfHeldBack tells the user if an open transaction makes the output end early. at is
@@ -181,14 +188,15 @@ func (r *consumeOptions) resolveInAll(c *invocation, name, text string) ([]samsa
 	if err != nil {
 		return nil, err
 	}
-	all := make([]samsa.Offset, len(r.partitions))
-	for i, p := range r.partitions {
-		at, err := r.resolve(c, pos, p.ID())
-		if err != nil {
-			return nil, err
-		}
-		if all[i] = at.offset; name == "-until" {
-			r.warnIfHeldBack(c, pos, at, p.ID())
+	resolved, err := r.resolve(c, pos)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]samsa.Offset, len(resolved))
+	for i, at := range resolved {
+		all[i] = at.offset
+		if name == "-until" {
+			r.warnIfHeldBack(c, pos, at, r.partitions[i].ID())
 		}
 	}
 	return all, nil

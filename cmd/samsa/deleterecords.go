@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
 )
 
@@ -52,30 +55,47 @@ func deleteRecords(f *flagSet) func(*invocation) error {
 		if err := c.confirm("delete up to %d records of topic %s for good", count, s.topic.Name()); err != nil {
 			return err
 		}
-		for i, d := range plan {
-			c.resetTimeout()
-			start, err := s.topic.Partition(d.Partition).DeleteBefore(c.ctx, d.New)
-			if err != nil {
-				return fmt.Errorf("after %d of %d partitions: %w", i, len(plan), c.wrapChangeError(err))
-			}
-			if start < d.New {
-				c.Warn("%s keeps offsets %d to %d, because only whole batches are deleted until all brokers are upgraded", formatPartition(d.TopicPartition), start, d.New-1)
-			}
-			c.PrintInfo("%s starts at offset %d", formatPartition(d.TopicPartition), start)
-		}
-		return nil
+		return c.applyRecordDeletions(s.topic, plan)
 	}
+}
+
+// applyRecordDeletions reports each deletion that succeeds, and stops after a batch with a failure.
+func (c *invocation) applyRecordDeletions(topic *samsa.Topic, plan []recordDeletion) error {
+	done := 0
+	for batch := range slices.Chunk(plan, parallel.MaxRequests) {
+		c.resetTimeout()
+		starts := make([]samsa.Offset, len(batch))
+		errs := make([]error, len(batch))
+		parallel.ForEach(len(batch), parallel.MaxRequests, func(i int) {
+			starts[i], errs[i] = topic.Partition(batch[i].Partition).DeleteBefore(c.ctx, batch[i].New)
+		})
+		for i, d := range batch {
+			if errs[i] != nil {
+				continue
+			}
+			done++
+			if starts[i] < d.New {
+				c.Warn("%s keeps offsets %d to %d, because only whole batches are deleted until all brokers are upgraded", formatPartition(d.TopicPartition), starts[i], d.New-1)
+			}
+			c.PrintInfo("%s starts at offset %d", formatPartition(d.TopicPartition), starts[i])
+		}
+		if err := cmp.Or(errs...); err != nil {
+			return fmt.Errorf("after %d of %d partitions: %w", done, len(plan), c.wrapChangeError(err))
+		}
+	}
+	return nil
 }
 
 // planRecordDeletions resolves the position to offsets, so that records that arrive during the
 // confirmation are kept. It omits partitions with nothing to delete.
 func (c *invocation) planRecordDeletions(s selection, before position) (plan []recordDeletion, err error) {
-	for _, p := range s.named() {
-		c.resetTimeout()
-		at, err := before.resolve(c.ctx, p)
-		if err != nil {
-			return nil, err
-		}
+	partitions := s.named()
+	resolved, err := c.resolveAll(before, partitions)
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range partitions {
+		at := resolved[i]
 		if at.offset > at.end {
 			return nil, fmt.Errorf("%s ends at offset %d; to delete all its records, give -before end", p, at.end)
 		}

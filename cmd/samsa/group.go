@@ -100,8 +100,8 @@ func (c *invocation) countLags(info samsa.GroupInfo, report health.Report) map[s
 	ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
 	defer cancel()
 	counted := make(map[samsa.TopicPartition]string)
-	for _, p := range behind {
-		counted[p.TopicPartition] = formatRecords(counter.Lag(ctx, p))
+	for i, lag := range counter.Lags(ctx, behind) {
+		counted[behind[i].TopicPartition] = formatRecords(lag)
 	}
 	return counted
 }

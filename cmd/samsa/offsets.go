@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/log"
 )
@@ -75,21 +77,17 @@ func (c *invocation) findPartitions(args []string, partition int) (all []namedPa
 
 // resolveReset returns the offsets to commit in the given partitions or, if there are none, in all topics of
 // the group.
-func (c *invocation) resolveReset(g *samsa.Group, pos position, partitions []namedPartition) (all []samsa.Position, err error) {
+func (c *invocation) resolveReset(g *samsa.Group, pos position, partitions []namedPartition) ([]samsa.Position, error) {
 	if len(partitions) == 0 {
 		return g.Positions(c.ctx, pos.start())
 	}
-	for _, p := range partitions {
-		at, err := pos.resolve(c.ctx, p)
-		if err != nil {
-			return nil, err
+	return parallel.Map(c.ctx, partitions, func(ctx context.Context, p namedPartition) (samsa.Position, error) {
+		at, err := pos.resolve(ctx, p)
+		if err == nil && pos.isOffset && (at.offset < at.start || at.offset > at.end) { // the group would silently start elsewhere
+			err = fmt.Errorf("offset %d is not in %s; give one from %d to %d", at.offset, p, at.start, at.end)
 		}
-		if pos.isOffset && (at.offset < at.start || at.offset > at.end) { // the group would silently start elsewhere
-			return nil, fmt.Errorf("offset %d is not in %s; give one from %d to %d", at.offset, p, at.start, at.end)
-		}
-		all = append(all, samsa.Position{TopicPartition: p.topicPartition(), Offset: at.offset, Epoch: log.NoEpoch})
-	}
-	return all, nil
+		return samsa.Position{TopicPartition: p.topicPartition(), Offset: at.offset, Epoch: log.NoEpoch}, err
+	})
 }
 
 // printReset prints the offsets that a reset would commit.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
 )
 
@@ -103,4 +104,14 @@ func (pos position) resolve(ctx context.Context, p namedPartition) (resolvedPosi
 		offset = info.Start
 	}
 	return resolvedPosition{offset, info.Start, info.Stable, info.HighWatermark}, err
+}
+
+// resolveAll resolves a position in each partition. Each has its own timeout.
+func (c *invocation) resolveAll(pos position, partitions []namedPartition) ([]resolvedPosition, error) {
+	defer c.resetTimeout()
+	return parallel.Map(c.interruptCtx, partitions, func(ctx context.Context, p namedPartition) (resolvedPosition, error) {
+		ctx, cancel := context.WithTimeout(ctx, c.timeout)
+		defer cancel()
+		return pos.resolve(ctx, p)
+	})
 }

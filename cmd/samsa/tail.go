@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/gaps"
 )
 
@@ -21,27 +22,33 @@ func (r *consumeOptions) lastRecords(c *invocation, matches func(key []byte) boo
 	if err != nil {
 		return nil, err
 	}
-	var last []samsa.Record
+	lows, err := r.resolve(c, from)
+	if err != nil {
+		return nil, err
+	}
+	highs, err := r.resolve(c, until)
+	if err != nil {
+		return nil, err
+	}
 	var ends []samsa.Position
 	for i, p := range r.named() {
-		c.ShowProgress("partitions read: %d of %d", i, len(r.partitions))
-		low, err := r.resolve(c, from, p.ID())
-		if err != nil {
-			return nil, err
-		}
-		high, err := r.resolve(c, until, p.ID())
-		if err != nil {
-			return nil, err
-		}
 		if !r.follow {
-			r.warnIfHeldBack(c, until, high, p.ID())
+			r.warnIfHeldBack(c, until, highs[i], p.ID())
 		}
-		end := min(high.offset, high.stable)
-		found, err := readTail(c.interruptCtx, r.reader(p.ID()), max(low.offset, high.start), end, r.last, matches)
+		ends = append(ends, samsa.Position{TopicPartition: p.topicPartition(), Offset: min(highs[i].offset, highs[i].stable)})
+	}
+	var last []samsa.Record
+	for batch := range slices.Chunk(parallel.Numbers[int](len(ends)), parallel.MaxRequests) { // bounds the memory
+		c.ShowProgress("partitions read: %d of %d", batch[0], len(ends))
+		tails, err := parallel.Map(c.interruptCtx, batch, func(ctx context.Context, i int) ([]samsa.Record, error) {
+			return readTail(ctx, r.reader(ends[i].Partition), max(lows[i].offset, highs[i].start), ends[i].Offset, r.last, matches)
+		})
 		if err != nil {
 			return nil, err
 		}
-		last, ends = mergeTails(last, found, r.last), append(ends, samsa.Position{TopicPartition: p.topicPartition(), Offset: end})
+		for _, found := range tails {
+			last = mergeTails(last, found, r.last)
+		}
 	}
 	return func(yield func(samsa.Record, error) bool) {
 		for _, rec := range last {

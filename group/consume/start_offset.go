@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
@@ -63,6 +64,13 @@ func (c *Consumer) tryResolveStartOffsets(from groupStarts) bool {
 	if external && !c.readExternalOffsets(from.parts, from.byMembers, from.committed) {
 		return false
 	}
+	defaults := make([]offsetEpoch, len(from.parts))
+	found := make([]bool, len(from.parts))
+	parallel.ForEach(len(from.parts), parallel.MaxRequests, func(i int) {
+		if from.committed[i].offset < 0 {
+			defaults[i], found[i] = c.defaultStartOffset(from.parts[i], from.younger[i])
+		}
+	})
 	allResolved := true
 	var starts []pendingCommit
 	for i, p := range from.parts {
@@ -74,9 +82,9 @@ func (c *Consumer) tryResolveStartOffsets(from groupStarts) bool {
 			}
 			continue
 		}
-		at, ok := c.defaultStartOffset(p, from.younger[i])
+		at := defaults[i]
 		switch {
-		case !ok:
+		case !found[i]:
 			allResolved = false
 		case external || c.membership.session != nil && (c.cfg.Start == Latest || c.cfg.Start == AtTime):
 			starts = append(starts, pendingCommit{p, at})
@@ -275,12 +283,9 @@ func (c *Consumer) reportUnreadablePartition(id partition.ID, code partition.Cod
 // milliseconds, or to its end if there is no such record. It waits for leaders until ctx is done,
 // in which case some partitions may already have been moved.
 func (c *Consumer) SeekTime(ctx context.Context, t int64) error {
-	for _, tp := range c.Assigned() {
-		if err := c.seekTime(ctx, tp, t); err != nil {
-			return err
-		}
-	}
-	return nil
+	return parallel.Do(ctx, c.Assigned(), func(ctx context.Context, tp TopicPartition) error {
+		return c.seekTime(ctx, tp, t)
+	})
 }
 
 func (c *Consumer) seekTime(ctx context.Context, tp TopicPartition, t int64) error {

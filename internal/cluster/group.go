@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -34,8 +35,7 @@ func (r *Router) GroupNames(ctx context.Context) ([]string, error) {
 
 // GroupNamesIn is like [Router.GroupNames] for the given partitions of the offsets topic.
 func (r *Router) GroupNamesIn(ctx context.Context, partitions []partition.PartitionID) ([]string, error) {
-	var names []string
-	for _, p := range partitions {
+	lists, err := parallel.Map(ctx, partitions, func(ctx context.Context, p partition.PartitionID) ([]string, error) {
 		var resp group.ListResponse
 		var timer AttemptTimer
 		err := r.AskLeader(ctx, control.OffsetsTopic, p, func(id partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
@@ -44,11 +44,12 @@ func (r *Router) GroupNamesIn(ctx context.Context, partitions []partition.Partit
 			resp, err = r.listGroups(ctx, id, leader)
 			return resp.Code, err
 		})
-		if err != nil {
-			return nil, err
-		}
-		names = append(names, resp.Groups...)
+		return resp.Groups, err
+	})
+	if err != nil {
+		return nil, err
 	}
+	names := slices.Concat(lists...)
 	slices.Sort(names)
 	return names, nil
 }

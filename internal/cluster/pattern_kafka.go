@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
@@ -55,24 +56,27 @@ func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
 	if err != nil && !errors.Is(err, partition.Denied) || slices.Contains(listed, k.group) {
 		return err
 	}
-	var ends []offsets.PartitionCommit
+	var existing []partition.ID
+	names := make(map[partition.UUID]string)
 	for _, t := range k.View.Topics() {
-		if !k.mayBeReadable(t.Config.Name) {
-			continue
-		}
 		for n := range partition.PartitionID(len(t.Partitions)) {
-			if k.CreatedLater(partition.ID{Topic: t.ID, Partition: n}) {
-				break
+			if id := (partition.ID{Topic: t.ID, Partition: n}); k.mayBeReadable(t.Config.Name) && !k.CreatedLater(id) {
+				existing = append(existing, id)
+				names[t.ID] = t.Config.Name
 			}
-			id, info, err := k.LeaderInfo(ctx, t.Config.Name, n)
-			if errors.Is(err, partition.Denied) || err == nil && id.Topic != t.ID {
-				break
-			} else if err != nil {
-				return err
-			}
-			ends = append(ends, offsets.PartitionCommit{ID: id, Offset: info.Stable(), Epoch: log.NoEpoch})
 		}
 	}
+	ends, err := parallel.Map(ctx, existing, func(ctx context.Context, id partition.ID) (offsets.PartitionCommit, error) {
+		found, info, err := k.LeaderInfo(ctx, names[id.Topic], id.Partition)
+		if errors.Is(err, partition.Denied) || (err == nil && found != id) {
+			return offsets.PartitionCommit{Offset: -1}, nil
+		}
+		return offsets.PartitionCommit{ID: id, Offset: info.Stable(), Epoch: log.NoEpoch}, err
+	})
+	if err != nil {
+		return err
+	}
+	ends = slices.DeleteFunc(ends, func(end offsets.PartitionCommit) bool { return end.Offset < 0 })
 	if len(ends) == 0 {
 		k.logger.Warn("new group has no topic to commit; if it stops, Kafka forgets its start", "remedy", "use StartEarliest, or create a matching topic")
 		return nil

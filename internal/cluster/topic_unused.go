@@ -2,8 +2,8 @@ package cluster
 
 import (
 	"context"
-	"slices"
 
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -21,9 +21,12 @@ func (r *Router) IsUnused(ctx context.Context, t partition.Topic) (bool, error) 
 			led = append(led, partition.PartitionID(n))
 		}
 	}
-	for _, p := range slices.Concat(led, offline) {
+	isUsed := func(ctx context.Context, p partition.PartitionID) (bool, error) {
 		id, info, err := r.LatestInfo(ctx, t.Config.Name, p)
-		if err != nil || id.Topic != t.ID || info.End != 0 {
+		return id.Topic != t.ID || info.End != 0, err
+	}
+	for _, partitions := range [][]partition.PartitionID{led, offline} {
+		if used, err := parallel.Any(ctx, partitions, isUsed); used || err != nil {
 			return false, err
 		}
 	}

@@ -27,12 +27,13 @@ func (c *conn) handleDescribeProducers(ctx context.Context, req *kmsg.DescribePr
 		partitions += len(t.Partitions)
 	}
 	limit := int32(max(maxDescribedProducers/max(partitions, 1), 1))
+	var batch requestBatch
 	for _, reqTopic := range distinctBy(req.Topics, func(t kmsg.DescribeProducersRequestTopic) string { return t.Topic }) {
 		needed := onTopic(acl.Read, reqTopic.Topic)
 		topic, code := c.authorizedTopic(ctx, needed)
 		numbers := distinctBy(reqTopic.Partitions, func(n int32) int32 { return n })
 		parts := make([]kmsg.DescribeProducersResponseTopicPartition, len(numbers))
-		forEachParallel(len(numbers), func(k int) {
+		batch.add(len(numbers), func(k int) {
 			p := &parts[k]
 			if p.Partition, p.ErrorCode = numbers[k], partitionError(topic, numbers[k], code); p.ErrorCode == 0 {
 				p.ActiveProducers, p.ErrorCode = c.listener.activeProducers(ctx, reqTopic.Topic, partition.PartitionID(p.Partition), limit)
@@ -42,6 +43,7 @@ func (c *conn) handleDescribeProducers(ctx context.Context, req *kmsg.DescribePr
 		})
 		resp.Topics = append(resp.Topics, kmsg.DescribeProducersResponseTopic{Topic: reqTopic.Topic, Partitions: parts})
 	}
+	batch.run()
 	return resp
 }
 

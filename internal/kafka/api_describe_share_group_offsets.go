@@ -47,6 +47,7 @@ func (c *conn) describeShareOffsets(ctx context.Context, req kmsg.DescribeShareG
 			req.Topics = append(req.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 		}
 	}
+	var batch requestBatch
 	for _, requested := range req.Topics {
 		var topic partition.Topic // if it stays zero, no commit matches
 		code := c.checkACL(onTopic(acl.Describe, requested.Topic))
@@ -54,7 +55,7 @@ func (c *conn) describeShareOffsets(ctx context.Context, req kmsg.DescribeShareG
 			topic, _ = c.listener.router.View.Topic(requested.Topic)
 		}
 		results := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(requested.Partitions))
-		forEachParallel(len(results), func(i int) {
+		batch.add(len(results), func(i int) {
 			out := &results[i]
 			out.Partition, out.StartOffset, out.Lag, out.ErrorCode = requested.Partitions[i], noOffset, -1, code
 			if commit, ok := commits[partitionID(topic.ID, out.Partition)]; ok {
@@ -64,6 +65,7 @@ func (c *conn) describeShareOffsets(ctx context.Context, req kmsg.DescribeShareG
 		})
 		resp.Topics = append(resp.Topics, kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: requested.Topic, TopicID: topic.ID, Partitions: results})
 	}
+	batch.run()
 	return resp
 }
 

@@ -42,13 +42,14 @@ func (c *conn) handleListOffsets(ctx context.Context, req *kmsg.ListOffsetsReque
 	defer cancel()
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
+	var batch requestBatch
 	for i := range req.Topics {
 		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, len(reqTopic.Partitions))
 		topic, code := unknownIfInvalid(c.authorizedTopic(ctx, onTopic(acl.Describe, reqTopic.Topic)))
-		forEachParallel(len(reqTopic.Partitions), func(k int) {
+		batch.add(len(reqTopic.Partitions), func(k int) {
 			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
 			respPart.Default()
 			respPart.Partition = reqPart.Partition
@@ -71,6 +72,7 @@ func (c *conn) handleListOffsets(ctx context.Context, req *kmsg.ListOffsetsReque
 			respPart.Offset, respPart.Timestamp, respPart.LeaderEpoch = int64(found.offset), found.timestamp, int32(found.epoch)
 		})
 	}
+	batch.run()
 	return resp
 }
 

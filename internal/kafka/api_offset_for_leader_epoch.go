@@ -24,13 +24,14 @@ func (c *conn) handleOffsetForLeaderEpoch(ctx context.Context, req *kmsg.OffsetF
 	defer cancel()
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(req.Topics))
+	var batch requestBatch
 	for i := range req.Topics {
 		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.OffsetForLeaderEpochResponseTopicPartition, len(reqTopic.Partitions))
 		topic, code := unknownIfInvalid(c.authorizedTopic(ctx, onTopic(acl.Describe, reqTopic.Topic), onCluster(acl.ClusterAction)))
-		forEachParallel(len(reqTopic.Partitions), func(k int) {
+		batch.add(len(reqTopic.Partitions), func(k int) {
 			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
 			respPart.Default()
 			respPart.Partition = reqPart.Partition
@@ -46,6 +47,7 @@ func (c *conn) handleOffsetForLeaderEpoch(ctx context.Context, req *kmsg.OffsetF
 			respPart.LeaderEpoch, respPart.EndOffset = int32(epoch), int64(end)
 		})
 	}
+	batch.run()
 	return resp
 }
 

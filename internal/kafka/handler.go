@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
@@ -21,7 +22,7 @@ const (
 	brokerRequestTimeout = 8 * time.Second
 	// defaultParallelism is how many topics, partitions or groups of one request are handled
 	// concurrently.
-	defaultParallelism = 32
+	defaultParallelism = parallel.MaxRequests
 	// produceParallelism is how many partitions of one Produce request are written concurrently.
 	produceParallelism = 1000
 )
@@ -61,6 +62,19 @@ func (l *Listener) retryCoordinatorCall(ctx context.Context, attempt cluster.Att
 
 // forEachParallel is forEachWithWorkers with defaultParallelism.
 func forEachParallel(n int, fn func(i int)) { forEachWithWorkers(n, defaultParallelism, fn) }
+
+// A requestBatch collects the work for the partitions of all topics in a request, so that a topic
+// does not wait for the one before it.
+type requestBatch []func()
+
+// add schedules fn for each i in [0, n).
+func (b *requestBatch) add(n int, fn func(i int)) {
+	for i := range n {
+		*b = append(*b, func() { fn(i) })
+	}
+}
+
+func (b *requestBatch) run() { forEachParallel(len(*b), func(i int) { (*b)[i]() }) }
 
 // forEachWithWorkers calls fn for each i in [0, n) on at most the given number of goroutines, and
 // waits for all calls to return.

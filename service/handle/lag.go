@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -42,7 +46,7 @@ func LagOf(ctx context.Context, client *samsa.Client, info samsa.GroupInfo) ([]L
 	slices.SortStableFunc(parts, func(a, b samsa.GroupPartition) int { return cmp.Compare(a.Topic, b.Topic) })
 	var all []Lag
 	jobAges := make(map[string]time.Duration) // by topic; Retention does not cap them
-	ages := lagAgeEstimator{client: client}
+	var backlogs []lagBacklog
 	for _, p := range parts {
 		if last := len(all) - 1; last < 0 || all[last].Topic != p.Topic && last < maxLagTopics {
 			all = append(all, Lag{Topic: p.Topic})
@@ -55,13 +59,13 @@ func LagOf(ctx context.Context, client *samsa.Client, info samsa.GroupInfo) ([]L
 		first, records := window.Lag(p)
 		overdue, age := waitLogLag(p, time.Now())
 		l.Records, jobAges[l.Topic] = l.Records+records+overdue, max(jobAges[l.Topic], age)
-		if records == 0 {
-			continue
+		if records > 0 {
+			backlogs = append(backlogs, lagBacklog{GroupPartition: p, first: first, lagIndex: len(all) - 1})
 		}
-		var err error
-		if l.Age, err = ages.maxAge(ctx, l.Age, p, first); err != nil {
-			return nil, err
-		}
+	}
+	ages := lagAgeEstimator{client: client}
+	if err := ages.setAges(ctx, all, backlogs); err != nil {
+		return nil, err
 	}
 	for i, l := range all {
 		all[i].Age = max(capAgeAtRetention(ctx, client, l), jobAges[l.Topic])
@@ -105,7 +109,30 @@ const (
 // A lagAgeEstimator estimates how long records have been waiting by sampling their timestamps.
 type lagAgeEstimator struct {
 	client       *samsa.Client
-	sampledBytes int // bytes sampled so far
+	sampledBytes atomic.Int64 // bytes sampled so far
+}
+
+// A lagBacklog is a partition in which a group is behind.
+type lagBacklog struct {
+	samsa.GroupPartition
+	first    samsa.Offset // the oldest record to handle
+	lagIndex int          // of the Lag that covers the partition
+}
+
+// setAges sets the age of each lag to that of its oldest backlog.
+func (a *lagAgeEstimator) setAges(ctx context.Context, lags []Lag, backlogs []lagBacklog) error {
+	var mu sync.Mutex // guards lags
+	return parallel.Do(ctx, backlogs, func(ctx context.Context, b lagBacklog) error {
+		l := &lags[b.lagIndex]
+		mu.Lock()
+		known := l.Age
+		mu.Unlock()
+		age, err := a.maxAge(ctx, known, b.GroupPartition, b.first)
+		mu.Lock()
+		defer mu.Unlock()
+		l.Age = max(l.Age, age)
+		return err
+	})
 }
 
 // maxAge returns the greater of age and the age of the partition's backlog, which starts at offset
@@ -118,7 +145,7 @@ func (a *lagAgeEstimator) maxAge(ctx context.Context, age time.Duration, gp sams
 		younger, err := p.OffsetAt(ctx, now.Add(-max(age, time.Second)))
 		return err == nil && younger <= from
 	}
-	if a.sampledBytes > maxTotalAgeSampleBytes && age > 0 && looksRecent() {
+	if a.sampledBytes.Load() > maxTotalAgeSampleBytes && age > 0 && looksRecent() {
 		return age, nil
 	}
 	// If a sample has no timestamp in the past, take the next one halfway to the end.
@@ -131,7 +158,7 @@ func (a *lagAgeEstimator) maxAge(ctx context.Context, age time.Duration, gp sams
 			return age, nil
 		case err != nil:
 			return age, err
-		case sent.IsZero() && a.sampledBytes <= maxTotalAgeSampleBytes:
+		case sent.IsZero() && a.sampledBytes.Load() <= maxTotalAgeSampleBytes:
 			at = next
 		case sent.IsZero() || now.Sub(sent) <= time.Second:
 			return age, nil
@@ -151,7 +178,8 @@ func (a *lagAgeEstimator) maxAge(ctx context.Context, age time.Duration, gp sams
 // backfilled record and is ignored.
 func (a *lagAgeEstimator) sampleSendTime(ctx context.Context, p *samsa.Partition, from, to samsa.Offset, now time.Time) (sent time.Time, next samsa.Offset, err error) {
 	var floor time.Time
-	records, limit := 0, a.sampledBytes+maxBytesPerAgeSample
+	var records, bytes int
+	defer func() { a.sampledBytes.Add(int64(bytes)) }()
 	for rec, err := range p.Range(ctx, from, to) {
 		switch {
 		case err != nil:
@@ -162,9 +190,10 @@ func (a *lagAgeEstimator) sampleSendTime(ctx context.Context, p *samsa.Partition
 		case rec.Time.Before(sent) && !rec.Time.Before(floor):
 			sent = rec.Time
 		}
-		a.sampledBytes += len(rec.Key) + len(rec.Value)
-		if records++; records == maxRecordsPerAgeSample || a.sampledBytes >= limit {
-			a.sampledBytes = max(a.sampledBytes, limit) // charge a full sample, since the response was larger
+		bytes += len(rec.Key) + len(rec.Value)
+		records++
+		if records == maxRecordsPerAgeSample || bytes >= maxBytesPerAgeSample {
+			bytes = max(bytes, maxBytesPerAgeSample) // charge a full sample, since the response was larger
 			return sent, rec.Offset + 1, nil
 		}
 	}
@@ -174,11 +203,11 @@ func (a *lagAgeEstimator) sampleSendTime(ctx context.Context, p *samsa.Partition
 // capAgeAtRetention limits the age of a topic's backlog to the topic's Retention if the timestamp
 // is too old to be an arrival time, because the record would have expired long ago.
 func capAgeAtRetention(ctx context.Context, client *samsa.Client, l Lag) time.Duration {
-	if l.Age < 24*time.Hour || l.Topic == otherTopicsLabel { // not worth an extra request
+	if l.Age < 24*time.Hour || l.Topic == otherTopicsLabel {
 		return l.Age
 	}
-	info, err := client.Topic(l.Topic).Info(ctx)
-	if retention := info.Config.Retention; err == nil && !info.Config.Compact && retention > 0 && l.Age/2 > retention {
+	t, err := unexported.Router(client).Find(ctx, l.Topic)
+	if retention := t.Config.Retention; err == nil && !t.Config.Compact && retention > 0 && l.Age/2 > retention {
 		return retention
 	}
 	return l.Age

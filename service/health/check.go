@@ -50,8 +50,6 @@ const (
 	defaultTimeout      = 5 * time.Second
 	defaultStallAfter   = 5 * time.Minute
 	defaultBlockedAfter = time.Minute
-
-	maxConcurrentRequests = 16
 )
 
 // Check examines a cluster. It returns within cfg.Timeout, or when ctx ends if that is earlier. It
@@ -253,5 +251,5 @@ func (t *Topic) sumPartitions() {
 	}
 }
 
-// forEachConcurrently calls do with 0 to n-1, at most maxConcurrentRequests at a time.
-func forEachConcurrently(n int, do func(i int)) { parallel.ForEach(n, maxConcurrentRequests, do) }
+// forEachConcurrently calls do with 0 to n-1, at most [parallel.MaxRequests] at a time.
+func forEachConcurrently(n int, do func(i int)) { parallel.ForEach(n, parallel.MaxRequests, do) }

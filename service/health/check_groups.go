@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/deploy"
@@ -159,9 +160,12 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 			g.LastCommit = times.Later(g.LastCommit, committedAt[tp])
 		}
 	}
-	for _, tp := range slices.SortedFunc(maps.Keys(partitions), comparePartitions) {
-		g.Partitions = append(g.Partitions, c.withLag(ctx, partitions[tp]))
-		scheduled, _ := window.Scheduled(partitions[tp])
+	g.Partitions = slices.SortedFunc(maps.Values(partitions), func(a, b samsa.GroupPartition) int {
+		return comparePartitions(a.TopicPartition, b.TopicPartition)
+	})
+	forEachConcurrently(len(g.Partitions), func(i int) { g.Partitions[i] = c.withLag(ctx, g.Partitions[i]) })
+	for _, p := range g.Partitions {
+		scheduled, _ := window.Scheduled(p)
 		g.Scheduled += scheduled
 	}
 	backlogs := findBacklogs(g.GroupInfo, committedAt, c.Time)
@@ -248,22 +252,33 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.
 // many as it takes to decide whether the group is stalled.
 func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
 	slices.SortStableFunc(backlogs, func(a, b backlog) int { return cmp.Compare(b.records, a.records) })
-	samples, foundStalled := make(map[bool]int), false
+	var largest, others []*backlog
+	samples := make(map[bool]int)
 	for i := range backlogs {
 		b := &backlogs[i]
 		progressing := c.isProgressing(*b)
-		if samples[progressing] >= ageSamplesPerGroup && (progressing || foundStalled) {
-			continue
-		}
 		samples[progressing]++
-		lags, err := handle.LagOf(ctx, c.client, samsa.GroupInfo{Partitions: []samsa.GroupPartition{b.GroupPartition}})
-		if err != nil {
-			return err
+		if samples[progressing] <= ageSamplesPerGroup {
+			largest = append(largest, b)
+		} else if !progressing {
+			others = append(others, b)
 		}
-		b.age = lags[0].Age
-		foundStalled = foundStalled || c.isStalled(*b)
 	}
-	return nil
+	sample := func(ctx context.Context, b *backlog) error {
+		lags, err := handle.LagOf(ctx, c.client, samsa.GroupInfo{Partitions: []samsa.GroupPartition{b.GroupPartition}})
+		if err == nil {
+			b.age = lags[0].Age
+		}
+		return err
+	}
+	err := parallel.Do(ctx, largest, sample)
+	for batch := range slices.Chunk(others, parallel.MaxRequests) {
+		if err != nil || slices.ContainsFunc(backlogs, c.isStalled) {
+			break
+		}
+		err = parallel.Do(ctx, batch, sample)
+	}
+	return err
 }
 
 // sumLags sets the group's lag and age, in total and by topic. It returns an error if the lag of a

@@ -16,8 +16,17 @@ func (c *collector) collectCommitsBeyondEnd(ctx context.Context) {
 	defer cancel()
 	found := make([][]samsa.TopicPartition, len(c.Groups))
 	forEachConcurrently(len(c.Groups), func(i int) {
-		for _, p := range c.Groups[i].Partitions {
-			if p.End >= 0 && p.Committed > p.End && c.confirmBeyondEnd(ctx, c.Groups[i].Name, p) {
+		g := &c.Groups[i]
+		var suspects []samsa.GroupPartition
+		for _, p := range g.Partitions {
+			if p.End >= 0 && p.Committed > p.End {
+				suspects = append(suspects, p)
+			}
+		}
+		confirmed := make([]bool, len(suspects))
+		forEachConcurrently(len(suspects), func(k int) { confirmed[k] = c.confirmBeyondEnd(ctx, g.Name, suspects[k]) })
+		for k, p := range suspects {
+			if confirmed[k] {
 				found[i] = append(found[i], p.TopicPartition)
 			}
 		}

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"sync"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/internal/backlog"
@@ -18,9 +19,16 @@ func Count(ctx context.Context, client *samsa.Client, group string) (n Counts, e
 		return n, wrapError(group, err)
 	}
 	g.tolerate(g.resolveIntents(ctx))
-	for _, s := range g.sources {
-		g.tolerate(g.countSource(ctx, s, &n))
-	}
+	var mu sync.Mutex // guards n
+	g.forEachSource(func(s *source) {
+		var own Counts
+		g.tolerate(g.countSource(ctx, s, &own))
+		mu.Lock()
+		defer mu.Unlock()
+		for _, state := range states {
+			*n.of(state) += *own.of(state)
+		}
+	})
 	n.Running, n.Waiting = n.Running+g.unlistedRunning, max(n.Waiting-g.unlistedRunning, 0)
 	for _, topic := range g.scheduledTopics(ctx) {
 		g.tolerate(g.countScheduled(ctx, topic, &n))

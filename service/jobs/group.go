@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/topics/deadletter"
@@ -39,7 +41,9 @@ type groupView struct {
 	sources         []*source // sorted
 	unlistedRunning int       // the running jobs that did not fit in their members' heartbeats
 
-	lookedUp   []string // the existing topics that lookUp has returned
+	lookedUp []string // the existing topics that lookUp has returned
+
+	mu         sync.Mutex // guards the fields below during forEachSource
 	incomplete []string
 	readErr    error // the first error that has hidden jobs
 }
@@ -174,6 +178,8 @@ func (g *groupView) source(tp samsa.TopicPartition) *source {
 
 // note adds a reason why the result is incomplete.
 func (g *groupView) note(format string, args ...any) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if reason := fmt.Sprintf(format, args...); len(g.incomplete) < maxReasons && !slices.Contains(g.incomplete, reason) {
 		g.incomplete = append(g.incomplete, reason)
 	}
@@ -183,8 +189,15 @@ func (g *groupView) note(format string, args ...any) {
 func (g *groupView) tolerate(err error) {
 	if err != nil {
 		g.note("some jobs could not be read: %v", err)
+		g.mu.Lock()
+		defer g.mu.Unlock()
 		g.readErr = cmp.Or(g.readErr, err)
 	}
+}
+
+// forEachSource calls do for several sources at a time.
+func (g *groupView) forEachSource(do func(*source)) {
+	parallel.ForEach(len(g.sources), parallel.MaxRequests, func(i int) { do(g.sources[i]) })
 }
 
 // lookUp returns a topic that need not exist. If the ACLs may hide it, the result of the call is incomplete.
@@ -221,9 +234,11 @@ func (g *groupView) explainExchangeTimeout(ctx context.Context, err error) error
 // bounds returns the offsets of a partition that can be read without waiting.
 func (g *groupView) bounds(ctx context.Context, topic string, p samsa.PartitionID) (start, end samsa.Offset, err error) {
 	timeout := leaderTimeout
+	g.mu.Lock()
 	if errors.Is(g.readErr, context.DeadlineExceeded) {
 		timeout = laterLeaderTimeout
 	}
+	g.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	_, info, err := g.router.LeaderInfo(ctx, topic, p)

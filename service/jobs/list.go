@@ -50,13 +50,13 @@ func (g *groupView) listSources(ctx context.Context, sel *selection) {
 	if sel.State != Running { // an attempt includes the write of its dead letter
 		g.tolerate(g.resolveIntents(ctx))
 	}
-	for _, s := range g.sources {
+	g.forEachSource(func(s *source) {
 		if sel.Topic == "" || sel.Topic == s.Topic || s.isRequeue {
 			g.tolerate(g.listOpen(ctx, s, sel))
 			g.tolerate(g.listStored(ctx, s, sel))
 			g.tolerate(g.listUnread(ctx, s, sel))
 		}
-	}
+	})
 }
 
 // listOpen selects from the jobs outside the wait log, whose records it reads from their topic.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sysmem"
@@ -46,8 +47,10 @@ type selection struct {
 	record *ref   // if set, the original position of the jobs' records
 	ref    string // if set, the job's Ref
 
-	after   sortKey
-	horizon sortKey // of the first job that did not fit
+	after sortKey
+
+	mu      sync.Mutex // guards the fields below while several sources are listed
+	horizon sortKey    // of the first job that did not fit
 	jobs    []*selected
 
 	bytes, maxBytes int
@@ -77,6 +80,8 @@ func newSelection(q Query) (*selection, error) {
 // overlaps reports whether a job with a key from first to last could enter the selection. Both keys must
 // have the same rank.
 func (s *selection) overlaps(first, last *sortKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return (s.State == "" || s.State == states[first.Rank]) && first.compare(&s.horizon) < 0 && last.compare(&s.after) > 0
 }
 
@@ -99,10 +104,24 @@ func (s *selection) find(key sortKey) (i int, ok bool) {
 	return slices.BinarySearchFunc(s.jobs, key, func(j *selected, key sortKey) int { return j.key.compare(&key) })
 }
 
+// update calls change if the selection has a job with the given key.
+func (s *selection) update(key sortKey, change func(*selected)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i, ok := s.find(key); ok {
+		change(s.jobs[i])
+	}
+}
+
 // add copies a job, unless it does not belong to the selection or is already in it.
 func (s *selection) add(key sortKey, job Job) {
+	if !s.admits(key) || !s.matchesRecord(&job.Record) || s.ref != "" && s.ref != job.Ref {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	i, found := s.find(key)
-	if found || !s.admits(key) || !s.matchesRecord(&job.Record) || s.ref != "" && s.ref != job.Ref {
+	if found || key.compare(&s.horizon) >= 0 { // another source may have moved the horizon
 		return
 	}
 	window.CopyRecordData(&job.Record)

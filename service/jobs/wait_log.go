@@ -29,21 +29,22 @@ func (g *groupView) listStored(ctx context.Context, s *source, sel *selection) e
 			p.RetryAt = p.Due
 		}
 		sel.add(order, s.job(state, p.Source, p.Record, p.State))
-		if i, ok := sel.find(order); ok {
-			sel.jobs[i].storedAs = p.ID
-		}
+		sel.update(order, func(j *selected) { j.storedAs = p.ID })
 	}
 	updated := func(e *backlog.Entry) {
 		order := s.key(s.unlessRunning(Retrying, e), e.Source, 0)
 		if !sel.admits(order) {
 			return
 		}
-		if i, ok := sel.find(order); ok && sel.jobs[i].storedAs == e.ID {
-			j := sel.jobs[i]
-			if j.Error = string(e.Error); j.State == Retrying {
+		sel.update(order, func(j *selected) {
+			if j.storedAs != e.ID {
+				return
+			}
+			j.Error = string(e.Error)
+			if j.State == Retrying {
 				j.Attempts, j.Due = e.Attempts, timeOf(e.RetryAt)
 			}
-		}
+		})
 	}
 	return g.scanWaitLog(ctx, s, stored, updated)
 }

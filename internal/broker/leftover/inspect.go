@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
@@ -45,12 +46,16 @@ func Find(ctx context.Context, router *cluster.Router, inv topics.Inventory, gro
 // transaction. It returns "" if there is none.
 func Occupied(ctx context.Context, router *cluster.Router, l topics.Leftover) (string, error) {
 	for _, t := range l.Topics {
-		for p := range t.Partitions {
-			if empty, err := isEmpty(ctx, router, t.Config, partition.PartitionID(p)); err != nil {
-				return "", err
-			} else if !empty {
-				return t.Config.Name, nil
-			}
+		numbers := parallel.Numbers[partition.PartitionID](len(t.Partitions))
+		occupied, err := parallel.Any(ctx, numbers, func(ctx context.Context, p partition.PartitionID) (bool, error) {
+			empty, err := isEmpty(ctx, router, t.Config, p)
+			return !empty, err
+		})
+		if err != nil {
+			return "", err
+		}
+		if occupied {
+			return t.Config.Name, nil
 		}
 	}
 	return "", nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -105,10 +106,13 @@ func (t *Table) currentBounds(ctx context.Context) (partition.UUID, []partition.
 	if err == nil {
 		topic, err = t.router.Find(ctx, t.name)
 	}
-	infos := make([]partition.InfoResponse, len(topic.Partitions))
-	for i := 0; i < len(infos) && err == nil; i++ {
-		infos[i], err = t.leaderInfo(ctx, partition.ID{Topic: topic.ID, Partition: partition.PartitionID(i)})
+	if err != nil {
+		return topic.ID, nil, err
 	}
+	numbers := parallel.Numbers[partition.PartitionID](len(topic.Partitions))
+	infos, err := parallel.Map(ctx, numbers, func(ctx context.Context, n partition.PartitionID) (partition.InfoResponse, error) {
+		return t.leaderInfo(ctx, partition.ID{Topic: topic.ID, Partition: n})
+	})
 	return topic.ID, infos, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
@@ -67,33 +68,65 @@ func New(client *samsa.Client, r health.Report, previous *Counter) *Counter {
 	return c
 }
 
+// A plannedCount has been charged to the budget, and reads its records when it is called. Those of
+// different partitions may run concurrently.
+type plannedCount func(context.Context) Count
+
+func fixed(n Count) plannedCount { return func(context.Context) Count { return n } }
+
+func runAll(ctx context.Context, plans []plannedCount) []Count {
+	counts := make([]Count, len(plans))
+	parallel.ForEach(len(plans), parallel.MaxRequests, func(i int) { counts[i] = plans[i](ctx) })
+	return counts
+}
+
 // Topic returns the number of records that a topic retains.
 func (c *Counter) Topic(ctx context.Context, t health.Topic) (total Count) {
 	if t.Records <= 0 || t.Config.Compact { // compaction removes records at any time
 		return Count{t.Records, t.Records > 0}
 	}
+	var plans []plannedCount
 	for _, p := range t.Partitions {
 		tp := samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID}
-		total = total.Plus(c.Range(ctx, tp, p.Start, p.HighWatermark, p.Gap))
+		plans = append(plans, c.planRange(tp, p.Start, p.HighWatermark, p.Gap))
+	}
+	for _, n := range runAll(ctx, plans) {
+		total = total.Plus(n)
 	}
 	return total
 }
 
 // Lag is [window.Lag] without markers and aborted records.
 func (c *Counter) Lag(ctx context.Context, p samsa.GroupPartition) Count {
+	return c.planLag(p)(ctx)
+}
+
+// Lags is [Counter.Lag] for several distinct partitions.
+func (c *Counter) Lags(ctx context.Context, partitions []samsa.GroupPartition) []Count {
+	var plans []plannedCount
+	for _, p := range partitions {
+		plans = append(plans, c.planLag(p))
+	}
+	return runAll(ctx, plans)
+}
+
+func (c *Counter) planLag(p samsa.GroupPartition) plannedCount {
 	if p.End < 0 {
-		return Count{N: -1}
+		return fixed(Count{N: -1})
 	}
 	_, lag := window.Lag(p)
 	if p.Lag <= 1 { // a lag begins with a record
-		return Count{N: int64(lag)}
+		return fixed(Count{N: int64(lag)})
 	}
 	from, offsets := window.Unread(p)
-	unread := c.Range(ctx, p.TopicPartition, from, p.End, p.End-from-offsets)
-	if t := c.topics[p.Topic]; t != nil && t.Config.Compact && unread.N > 1 {
-		unread.Bound = true
+	countUnread := c.planRange(p.TopicPartition, from, p.End, p.End-from-offsets)
+	return func(ctx context.Context) Count {
+		unread := countUnread(ctx)
+		if t := c.topics[p.Topic]; t != nil && t.Config.Compact && unread.N > 1 {
+			unread.Bound = true
+		}
+		return Count{max(int64(lag-offsets), 0) + min(unread.N, int64(lag)), unread.Bound}
 	}
-	return Count{max(int64(lag-offsets), 0) + min(unread.N, int64(lag)), unread.Bound}
 }
 
 // Group returns the lag of a group, in total and by topic.
@@ -106,9 +139,9 @@ func (c *Counter) Group(ctx context.Context, g health.Group) (total Count, byTop
 		}
 	}
 	// The report also counts overdue scheduled records, so its sums are corrected and not replaced.
-	for _, p := range g.Partitions {
+	for i, lag := range c.Lags(ctx, g.Partitions) {
+		p := g.Partitions[i]
 		_, reported := window.Lag(p)
-		lag := c.Lag(ctx, p)
 		total = total.Plus(lag).minus(reported)
 		byTopic[p.Topic] = byTopic[p.Topic].Plus(lag).minus(reported)
 	}
@@ -124,19 +157,23 @@ func (c Count) minus(n samsa.Offset) Count {
 
 // Range returns the number of records in the offsets [from, to), of which gap are known to be unused.
 func (c *Counter) Range(ctx context.Context, tp samsa.TopicPartition, from, to, gap samsa.Offset) Count {
+	return c.planRange(tp, from, to, gap)(ctx)
+}
+
+func (c *Counter) planRange(tp samsa.TopicPartition, from, to, gap samsa.Offset) plannedCount {
 	offsets := int64(max(to-from-gap, 0))
 	bound := Count{offsets, offsets > 0}
 	t := c.topics[tp.Topic]
 	if offsets == 0 || t == nil || int(tp.Partition) >= len(t.Partitions) {
-		return bound
+		return fixed(bound)
 	}
 	p := t.Partitions[tp.Partition]
 	if !p.Transactional && c.reported[p.Leader] {
-		return Count{N: offsets}
+		return fixed(Count{N: offsets})
 	}
 	current, exists := c.router.View.Topic(tp.Topic)
 	if !exists || p.Bytes < 0 || from < p.Start || to > p.HighWatermark {
-		return bound
+		return fixed(bound)
 	}
 	id := partition.ID{Topic: current.ID, Partition: p.ID}
 	known := c.tails[id]
@@ -146,14 +183,16 @@ func (c *Counter) Range(ctx context.Context, tp samsa.TopicPartition, from, to, 
 	size := (offsets + int64(p.HighWatermark-to)) * max(p.Bytes/int64(max(p.HighWatermark-p.Start-p.Gap, 1)), minOffsetBytes)
 	cost := max(size-known.charged, 0)
 	if size > maxRangeBytes || cost > c.budget {
-		return bound
+		return fixed(bound)
 	}
 	c.budget -= cost
 	known.charged += cost
 	c.tails[id] = known
-	n, err := known.count(ctx, c.router, from, to)
-	if err != nil { // for example, the client may not read the topic
-		return bound
+	return func(ctx context.Context) Count {
+		n, err := known.count(ctx, c.router, from, to)
+		if err != nil { // for example, the client may not read the topic
+			return bound
+		}
+		return Count{N: n}
 	}
-	return Count{N: n}
 }

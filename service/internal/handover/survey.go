@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -107,7 +108,7 @@ func (g *Guard) hasLostInputGroup(ctx context.Context, s survey) (bool, error) {
 
 // hasHadRecords ignores aborted records, which a first run may leave behind without a commit.
 func hasHadRecords(ctx context.Context, inbox *samsa.Topic) (bool, error) {
-	for _, p := range inbox.Partitions() {
+	return parallel.Any(ctx, inbox.Partitions(), func(ctx context.Context, p *samsa.Partition) (bool, error) {
 		start, end, err := p.Bounds(ctx)
 		if err != nil || start > 0 {
 			return err == nil, err
@@ -115,6 +116,6 @@ func hasHadRecords(ctx context.Context, inbox *samsa.Topic) (bool, error) {
 		for _, err := range p.Range(ctx, start, end.Offset) {
 			return err == nil, err
 		}
-	}
-	return false, nil
+		return false, nil
+	})
 }

@@ -6,9 +6,11 @@ import (
 	"math"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/process"
 	"github.com/samsalog/samsa/service/internal/rename"
 	"github.com/samsalog/samsa/service/internal/scheduler"
@@ -120,13 +122,13 @@ func (g *Guard) hasTimers(ctx context.Context) (found bool, err error) {
 // Any record in its wait topic counts.
 func (g *Guard) hasUnfinished(ctx context.Context, group, topic string, counts func(samsa.Record) bool) (bool, error) {
 	commits, err := rename.StableCommits(ctx, g.Client, group, topic)
-	for _, c := range commits {
+	if err != nil {
+		return false, err
+	}
+	return parallel.Any(ctx, commits, func(ctx context.Context, c window.Commit) (bool, error) {
 		if _, ok := c.ForAnotherGroup(); !ok {
 			return true, nil
 		}
-		if found, err := rename.HasUnfinished(ctx, g.Client, c, counts); found || err != nil {
-			return found, err
-		}
-	}
-	return false, err
+		return rename.HasUnfinished(ctx, g.Client, c, counts)
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/base/sysmem"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/limits"
@@ -82,13 +83,17 @@ func checkKeyCount(ctx context.Context, client *samsa.Client, state string, maxK
 	if b.state, err = b.router.Find(ctx, state); err != nil || !b.router.HasKeyIndex() || !b.state.Config.Compact {
 		return err
 	}
+	numbers := parallel.Numbers[samsa.PartitionID](len(b.state.Partitions))
+	counts, err := parallel.Map(ctx, numbers, func(ctx context.Context, p samsa.PartitionID) (int64, error) {
+		counted, err := b.lookUp(ctx, p, cluster.KeyQuery{CountKeys: true})
+		return counted.LiveKeys, err
+	})
+	if err != nil {
+		return err
+	}
 	var keys int64
-	for p := range b.state.Partitions {
-		counted, err := b.lookUp(ctx, samsa.PartitionID(p), cluster.KeyQuery{CountKeys: true})
-		if err != nil {
-			return err
-		}
-		keys += counted.LiveKeys
+	for _, n := range counts {
+		keys += n
 	}
 	if keys <= maxKeys {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -26,14 +27,15 @@ func (b *Binding) checkNewProcess(ctx context.Context) error {
 		return err
 	}
 	hasRun := slices.ContainsFunc(commits, func(c window.Commit) bool { return c.Offset > 0 })
-	for _, p := range b.client.Topic(b.Input).Partitions() { // the group may have been deleted
+	// The group may have been deleted.
+	trimmed, err := parallel.Any(ctx, b.client.Topic(b.Input).Partitions(), func(ctx context.Context, p *samsa.Partition) (bool, error) {
 		start, _, err := p.Bounds(ctx)
-		if err != nil {
-			return err
-		}
-		hasRun = hasRun || start > 0
+		return start > 0, err
+	})
+	if err != nil {
+		return err
 	}
-	if !hasRun {
+	if !hasRun && !trimmed {
 		return b.checkNoOtherState(ctx)
 	}
 	if c, _, err := b.readOwnerTopic(ctx, -1); err != nil || c != nil { // restored, or another member was faster

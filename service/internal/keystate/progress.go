@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
@@ -66,14 +67,17 @@ func (b *Binding) checkAdoption(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	commits = slices.DeleteFunc(commits, func(c window.Commit) bool { return c.Offset >= 0 })
+	hasRecords, err := parallel.Map(ctx, commits, func(ctx context.Context, c window.Commit) (bool, error) {
+		start, end, err := b.client.Topic(b.Input).Partition(c.Partition).Bounds(ctx)
+		return start < end.Offset, err
+	})
+	if err != nil {
+		return err
+	}
 	var missing []samsa.PartitionID
-	for _, c := range commits {
-		if c.Offset >= 0 {
-			continue
-		}
-		if start, end, err := b.client.Topic(b.Input).Partition(c.Partition).Bounds(ctx); err != nil {
-			return err
-		} else if start < end.Offset {
+	for i, c := range commits {
+		if hasRecords[i] {
 			missing = append(missing, c.Partition)
 		}
 	}

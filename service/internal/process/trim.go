@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 )
@@ -71,6 +72,7 @@ func (t *Trimmer) step(ctx context.Context, deleted, finished map[samsa.TopicPar
 		if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) {
 			return nil, err
 		}
+		var due []samsa.Position
 		for _, p := range info.Partitions {
 			if p.Topic != topic || p.Committed <= 0 {
 				continue
@@ -78,10 +80,15 @@ func (t *Trimmer) step(ctx context.Context, deleted, finished map[samsa.TopicPar
 			commits[p.TopicPartition] = p.Committed
 			// The commit may have gone back since, with a reset or a restore.
 			if before := min(finished[p.TopicPartition], p.Committed); before > 0 && before != deleted[p.TopicPartition] {
-				if _, err := t.client.Topic(topic).Partition(p.Partition).DeleteBefore(ctx, before); err != nil {
-					return nil, err
-				}
+				due = append(due, samsa.Position{TopicPartition: p.TopicPartition, Offset: before})
 			}
+		}
+		err = parallel.Do(ctx, due, func(ctx context.Context, p samsa.Position) error {
+			_, err := t.client.Topic(topic).Partition(p.Partition).DeleteBefore(ctx, p.Offset)
+			return err
+		})
+		if err != nil {
+			return nil, err
 		}
 	}
 	return commits, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -24,17 +25,22 @@ func FinalCommits(ctx context.Context, client *samsa.Client, group string, sourc
 	if err != nil || !slices.ContainsFunc(commits, func(c window.Commit) bool { return c.Offset >= 0 }) {
 		return nil, "", err // another member has deleted the group
 	}
-	for _, c := range commits {
+	unfinished, err := parallel.Map(ctx, commits, func(ctx context.Context, c window.Commit) (bool, error) {
+		if _, ok := c.ForAnotherGroup(); !ok || !slices.Contains(requeues, c.Topic) {
+			return false, nil
+		}
+		return HasUnfinished(ctx, client, c, func(samsa.Record) bool { return true })
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	for i, c := range commits {
 		switch _, ok := c.ForAnotherGroup(); {
 		case !ok:
 			return nil, topics.WaitTopic(group, c.Topic), nil
-		case slices.Contains(requeues, c.Topic):
-			if found, err := HasUnfinished(ctx, client, c, func(samsa.Record) bool { return true }); err != nil {
-				return nil, "", err
-			} else if found {
-				return nil, c.Topic, nil
-			}
-		case c.Offset >= 0:
+		case unfinished[i]:
+			return nil, c.Topic, nil
+		case c.Offset >= 0 && !slices.Contains(requeues, c.Topic):
 			final = append(final, c)
 		}
 	}

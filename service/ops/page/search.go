@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/gaps"
 	"github.com/samsalog/samsa/service/jobs"
 )
@@ -45,25 +47,27 @@ const (
 func (s *recordSearch) run(ctx context.Context) ([]samsa.Record, error) {
 	s.matchesByRange = make([][]samsa.Record, len(s.ranges))
 	s.timedOutWithoutProgress = true
-	total := 0
-	for step := s.initialChunkOffsets; total < s.limit; step = min(2*step, maxSearchChunkOffsets) {
-		read := false
-		for i := range s.ranges {
+	var total atomic.Int64
+	for step := s.initialChunkOffsets; int(total.Load()) < s.limit; step = min(2*step, maxSearchChunkOffsets) {
+		var read atomic.Bool
+		err := parallel.Do(ctx, parallel.Numbers[int](len(s.ranges)), func(ctx context.Context, i int) error {
 			if s.ranges[i].low >= s.ranges[i].high || len(s.matchesByRange[i]) >= s.limit {
-				continue
+				return nil
 			}
 			n, err := s.searchNextChunk(ctx, i, step)
-			if err != nil && ctx.Err() == nil {
-				return nil, err
+			total.Add(int64(n))
+			if err == nil && ctx.Err() == nil {
+				read.Store(true)
 			}
-			if ctx.Err() != nil { // return the partial results
-				read = false
-				break
-			}
-			read, s.timedOutWithoutProgress = true, false
-			total += n
+			return err
+		})
+		if err != nil && ctx.Err() == nil {
+			return nil, err
 		}
-		if !read {
+		if read.Load() {
+			s.timedOutWithoutProgress = false
+		}
+		if !read.Load() || ctx.Err() != nil { // after a timeout, return the partial results
 			break
 		}
 	}
