@@ -23,11 +23,14 @@ type Group struct {
 
 // GroupInfo describes the members of a group and its progress.
 type GroupInfo struct {
-	Name       string
-	Status     string // "empty", "assigning", "reconciling" or "stable"
-	Assignor   string // see ConsumerConfig.Assignor; "share group" for one of those, and empty if the coordinator runs an older release
-	Members    []MemberInfo
-	Partitions []GroupPartition // the partitions that are assigned to a member or have a committed offset
+	Name     string
+	Status   string // "empty", "assigning", "reconciling" or "stable"
+	Assignor string // see ConsumerConfig.Assignor; "share group" for one of those, and empty if the coordinator runs an older release
+	Members  []MemberInfo
+
+	// Partitions are those that are assigned to a member or have a committed offset, and the new ones
+	// that the group will read: added partitions of its topics, and new topics of its patterns.
+	Partitions []GroupPartition
 }
 
 // MemberInfo describes one member of a group.
@@ -101,6 +104,7 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 	for _, m := range in.Members {
 		ids = append(append(ids, m.Target...), m.Assigned...)
 	}
+	ids = append(ids, in.Unstarted...)
 	if slices.ContainsFunc(ids, g.isUnknownTopic) { // the topic is either too new for the view, or deleted
 		if err := g.router.Sync(ctx); err != nil {
 			return GroupInfo{}, g.wrapError(err)
@@ -126,7 +130,7 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 		if !ok {
 			commit.Offset = -1
 		}
-		return g.progressIn(ctx, probeCtx, id, commit)
+		return g.progressIn(ctx, probeCtx, id, commit, in.StartTime)
 	})
 	for _, gp := range progress {
 		if gp != nil {
@@ -138,13 +142,13 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 
 // progressIn returns the group's progress in a partition, or nil if its topic has been deleted.
 // probeCtx limits the search for offsets without records.
-func (g *Group) progressIn(ctx, probeCtx context.Context, id partition.ID, commit offsets.Commit) (*GroupPartition, error) {
+func (g *Group) progressIn(ctx, probeCtx context.Context, id partition.ID, commit offsets.Commit, startTime int64) (*GroupPartition, error) {
 	t, ok := g.router.View.TopicByID(id.Topic)
 	if !ok {
 		return nil, nil
 	}
 	tp := TopicPartition{Topic: t.Config.Name, Partition: id.Partition}
-	from := max(commit.Offset, 0)
+	from := g.router.GroupPosition(probeCtx, id, commit.Offset, startTime)
 	p, visible, err := g.partition(tp).requestInfo(ctx, partition.InfoRequest{FindNext: true, From: from})
 	if errors.Is(err, ErrUnknownTopic) {
 		return nil, nil
@@ -199,8 +203,10 @@ func (g *Group) topicPartitions(ids []partition.ID) []TopicPartition {
 // offset of a partition. If an offset is beyond the end of its partition, the group starts at its
 // ConsumerConfig.Start.
 //
-// If the group has members, the error matches [ErrGroupNotEmpty] and nothing is changed. If ctx
-// ends first, the offsets may or may not have been committed, so call Commit again.
+// If the group has members, the error matches [ErrGroupNotEmpty] and nothing is changed, unless all
+// offsets are -1 and the group no longer uses their topics: no member subscribes to one, and neither
+// a transaction nor a handler's waiting record depends on its offsets. If ctx ends first, the offsets
+// may or may not have been committed, so call Commit again.
 func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 	if err := cluster.ValidateGroupName(g.name); err != nil {
 		return g.wrapError(err)
@@ -227,7 +233,12 @@ func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 	if len(in) == 0 {
 		return nil
 	}
-	return g.wrapError(g.router.CommitFor(ctx, g.name, in))
+	err := g.router.CommitFor(ctx, g.name, in)
+	onlyDeletes := !slices.ContainsFunc(ps, func(p Position) bool { return p.Offset >= 0 })
+	if errors.Is(err, ErrGroupNotEmpty) && onlyDeletes {
+		err = g.deleteUnusedOffsets(ctx, ps, in, err)
+	}
+	return g.wrapError(err)
 }
 
 // Positions resolves start to an offset in each partition of the given topics, without committing

@@ -1,8 +1,6 @@
 package group
 
 import (
-	"slices"
-
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -30,11 +28,10 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 // a code for each.
 func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partition.Code {
 	heldOnly := m != nil && (r.Mode != offsets.CommitAny || r.MemberEpoch > m.currentAssignment.Epoch)
-	subscribed, replaced := make(map[partition.UUID]bool), make(map[partition.ID]bool)
+	replaced := make(map[partition.ID]bool)
+	var subscribed map[partition.UUID]bool
 	if m == nil {
-		for _, t := range c.topics { // lists exactly the topics to which members subscribe
-			subscribed[t.ID] = true
-		}
+		subscribed = c.subscribedTopics()
 	}
 	codes := make([]partition.Code, 0, len(r.Partitions))
 	for _, p := range r.Partitions {
@@ -94,7 +91,9 @@ func (c *Coordinator) commitRecord(p offsets.PartitionCommit) CommitRecord {
 // member, or nil for a non-member.
 func (c *Coordinator) validateCommitter(r *offsets.CommitRequest) (*member, partition.Code) {
 	if r.MemberEpoch <= offsets.NoMember {
-		if c.hasMembers() && !deletesUnsubscribed(r) {
+		switch {
+		case !c.hasMembers():
+		case !deletesUnsubscribed(r), r.Mode == offsets.DeleteIfUnused && c.mayUseAny(r.Partitions):
 			return nil, partition.GroupNotEmpty
 		}
 		return nil, partition.OK
@@ -110,10 +109,4 @@ func (c *Coordinator) validateCommitter(r *offsets.CommitRequest) (*member, part
 		m.commitSequence = r.Sequence
 	}
 	return m, partition.OK
-}
-
-// deletesUnsubscribed reports whether r has the mode DeleteUnsubscribed and only deletes commits.
-func deletesUnsubscribed(r *offsets.CommitRequest) bool {
-	return r.Mode == offsets.DeleteUnsubscribed &&
-		!slices.ContainsFunc(r.Partitions, func(p offsets.PartitionCommit) bool { return p.Offset != deleteCommitOffset })
 }

@@ -173,6 +173,7 @@ type Coordinator struct {
 	classicHeader  *classic.Header // nil unless the group is in classic mode; see classic.go
 
 	expiryClock expiryClock
+	intent      intentState
 	pause       pauseState
 	usage       usageCounters
 
@@ -201,6 +202,8 @@ type Coordinator struct {
 	latestTopics   []Topic // topic metadata from this step's input; nil if it has none
 	needsRebalance bool    // the group needs a new epoch and target assignment
 	stepOutput     Output
+
+	topicNames map[partition.UUID]string // from this step's namedCommit
 }
 
 // NewCoordinator returns a coordinator for a group that has no records yet.
@@ -214,6 +217,11 @@ func NewCoordinator(group string, cfg Config) *Coordinator {
 // Step processes one input and returns the resulting actions.
 func (c *Coordinator) Step(now time.Time, in Input) Output {
 	c.now, c.latestTopics, c.needsRebalance, c.stepOutput = now, nil, false, Output{}
+	if named, ok := in.(namedCommit); ok {
+		in = named.Commit
+		c.topicNames = named.names
+		defer func() { c.topicNames = nil }()
+	}
 	switch in := c.admit(in).(type) {
 	case refused:
 	case Loaded:
@@ -261,6 +269,7 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		c.reconcileGroup()
 		c.tickDeadline = c.nextTickDeadline()
 	}
+	c.storeIntent()
 	c.stepOutput.Wake = c.tickDeadline
 	c.usage.account.Set(c.currentUsage())
 	out := c.stepOutput

@@ -31,6 +31,7 @@ type member struct {
 	awaitingSync            bool           // the classic client has joined, but not yet fetched its assignment
 	diagnostics             string         // from the latest heartbeat
 	reportedHost            string         // from the latest heartbeat
+	intent                  intent         // from the latest heartbeat
 }
 
 // instanceID returns the member's static instance ID, if it has one.
@@ -203,6 +204,7 @@ func (c *Coordinator) handleJoin(token uint64, m *member, r *HeartbeatRequest, t
 	m.sessionDeadline, m.revokeDeadline = c.now.Add(c.sessionTimeout(m)), time.Time{}
 	m.reportedOwnedPartitions, m.ownedPartitionsUnknown, m.instanceIDClaimants = nil, false, nil
 	m.reportedHost = r.Host
+	c.updateIntent(m, r)
 	// No assignment has version -1, so the response to a join always includes the assignment.
 	m.delayedHeartbeat = &delayedHeartbeat{requestToken: token, assignmentVersion: -1, assignmentAcknowledged: true}
 }
@@ -230,6 +232,7 @@ func (c *Coordinator) handleRegularHeartbeat(token uint64, m *member, r *Heartbe
 	c.completeDelayedHeartbeat(m, HeartbeatResponse{Epoch: m.currentAssignment.Epoch})
 	m.diagnostics = r.Diagnostics
 	m.reportedHost = r.Host
+	c.updateIntent(m, r)
 	rec := c.mergeMemberRecord(m.record, r)
 	if !slices.Equal(rec.Topics, m.record.Topics) {
 		c.needsRebalance = true
@@ -292,6 +295,7 @@ func (c *Coordinator) removeMember(m *member) {
 
 // writeMemberTombstones deletes all of a member's records.
 func (c *Coordinator) writeMemberTombstones(m *member) {
+	c.noteDeparture()
 	id := m.record.Member
 	if m.classic != nil {
 		c.writeRecord(classicMemberRecord{id: id})

@@ -68,6 +68,12 @@ type (
 		// Host is the name or address of the member's machine. Every heartbeat has it, because the
 		// coordinator does not store it.
 		Host string
+		// Patterns are those from which the member has derived its Topics. One that begins with "^" is a
+		// regular expression. Like StartTime, they are in every heartbeat.
+		Patterns []string
+		// StartTime is the timestamp, in Unix milliseconds, at which the member starts in a partition
+		// without a commit. It is 0 if the member does not start by time.
+		StartTime int64
 	}
 
 	// HeartbeatResponse is the response to a HeartbeatRequest. If Code is OK, Epoch is the member's
@@ -117,6 +123,12 @@ type (
 		Disposable bool
 		// Share means that this is a share group, whose members all have the same partitions.
 		Share bool
+		// Unstarted lists the partitions without a commit that are new to the group, and that it will
+		// read: those added to its topics and, while it is stopped, those of its patterns. It is sorted.
+		// Only Service.Describe sets it.
+		Unstarted []partition.ID
+		// StartTime is the earliest HeartbeatRequest.StartTime of the members, or of the last ones.
+		StartTime int64
 	}
 	// MemberInfo describes a member for operators.
 	MemberInfo struct {
@@ -185,6 +197,12 @@ func (m *HeartbeatRequest) Encode(w *wire.Writer) {
 	if m.Host != "" {
 		w.Field(2, func(w *wire.Writer) { w.String(m.Host) })
 	}
+	if len(m.Patterns) > 0 {
+		w.Field(3, func(w *wire.Writer) { encodeStrings(w, m.Patterns) })
+	}
+	if m.StartTime != 0 {
+		w.Field(4, func(w *wire.Writer) { w.Int64(m.StartTime) })
+	}
 }
 
 // DecodeHeartbeatRequest decodes a whole message.
@@ -214,6 +232,10 @@ func DecodeHeartbeatRequest(b []byte) (HeartbeatRequest, error) {
 			m.Diagnostics = r.String(MaxDiagnostics)
 		case 2:
 			m.Host = r.String(maxDecodedNameBytes)
+		case 3:
+			m.Patterns = decodeStrings(r, maxTopics)
+		case 4:
+			m.StartTime = r.Int64()
 		}
 	})
 	return m, err
@@ -331,6 +353,12 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 	if m.Info.Share {
 		w.Field(7, func(w *wire.Writer) { w.Bool(true) })
 	}
+	if len(m.Info.Unstarted) > 0 {
+		w.Field(9, func(w *wire.Writer) { partition.EncodeIDs(w, m.Info.Unstarted) })
+	}
+	if m.Info.StartTime != 0 {
+		w.Field(10, func(w *wire.Writer) { w.Int64(m.Info.StartTime) })
+	}
 }
 
 // DecodeDescribeResponse decodes a whole message.
@@ -366,6 +394,10 @@ func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 			}
 		case 7:
 			m.Info.Share = r.Bool()
+		case 9:
+			m.Info.Unstarted = partition.DecodeIDs(r, maxListLength)
+		case 10:
+			m.Info.StartTime = r.Int64()
 		}
 	})
 	return m, err

@@ -20,14 +20,14 @@ import (
 //	key    int16   kind: 3 group epoch, 4 topics, 5 member, 6 assignment epoch,
 //	               7 member's target assignment, 8 member's current assignment,
 //	               9 group, 10 member's options, 11 classic group, 12 classic member,
-//	               15 a producer's transaction, 16 share group, 17 share member;
-//	               13 and 14 belong to package txn
+//	               15 a producer's transaction, 16 share group, 17 share member,
+//	               18 patterns and start time; 13 and 14 belong to package txn
 //	       string  group: int16 length and that many bytes
 //	       string  member, in the same format; kinds 5, 7, 8, 10, 12 and 17 only
 //	       int64   producer ID; kind 15 only
 //
 //	value  int16   version: 2 for kind 5, otherwise 1
-//	       the fields, in the encoding of package wire; record_layouts.go has all but kind 15
+//	       the fields, in the encoding of package wire; record_layouts.go has all but 15 and 18
 //
 // A record without a value is a tombstone. Version 1 of kind 5 has no Home field.
 //
@@ -48,6 +48,7 @@ const (
 	recordKindTransaction       = 15
 	recordKindShareGroup        = 16
 	recordKindShareMember       = 17
+	recordKindIntent            = 18
 	recordKindBarrier           = 0x7ffe // no content; once it is committed, so are all earlier records
 
 	recordValueVersion  = 1
@@ -92,7 +93,7 @@ func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 		return decodeCommit(key, value)
 	case kind == recordKindTransaction:
 		return decodeTransactionRecord(key[2:], value)
-	case kind >= recordKindGroupEpoch && kind <= recordKindClassicMember, kind == recordKindShareGroup, kind == recordKindShareMember:
+	case kind >= recordKindGroupEpoch && kind <= recordKindClassicMember, kind >= recordKindShareGroup && kind <= recordKindIntent:
 		return decodeStateRecord(kind, key[2:], value)
 	}
 	return "", nil, nil

@@ -269,7 +269,7 @@ func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.C
 		}
 		s.reclaimUnusedGroups(t, time.Now(), r.Group)
 		if c := t.coordinator(s.cfg.Config, r.Group, r.MemberEpoch <= offsets.NoMember); c != nil {
-			s.stepCoordinator(t, r.Group, c, Commit{Token: token, Request: clearRequeueEpochOnOffsetReset(r, s.meta)})
+			s.stepCoordinator(t, r.Group, c, s.withTopicNames(Commit{Token: token, Request: clearRequeueEpochOnOffsetReset(r, s.meta)}))
 			return
 		}
 		t.sequencer.Reply(token, offsets.CommitResponse{Code: partition.UnknownMember})
@@ -311,14 +311,18 @@ func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.Fet
 
 // Describe returns the state of a group.
 func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
-	errorResponse := func(code partition.Code) DescribeResponse { return DescribeResponse{Code: code} }
-	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) description {
+		return description{DescribeResponse: DescribeResponse{Code: code}}
+	}
+	d := callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, group, false); c != nil && !c.Gone() {
-			t.sequencer.Reply(token, DescribeResponse{Info: c.Info()})
+			t.sequencer.Reply(token, description{DescribeResponse{Info: c.Info()}, c.dormantPatterns()})
 			return
 		}
-		t.sequencer.Reply(token, DescribeResponse{Code: partition.UnknownGroup})
+		t.sequencer.Reply(token, errorResponse(partition.UnknownGroup))
 	})
+	d.Info.Unstarted = s.unstartedPartitions(&d.Info, d.dormantPatterns)
+	return d.DescribeResponse
 }
 
 // List returns the names of the groups that have members or commits, and of all share groups.

@@ -104,6 +104,11 @@ const (
 	// DeleteUnsubscribed also lets a non-member delete commits while the group has members. A
 	// partition gets GroupNotEmpty if a member subscribes to its topic.
 	DeleteUnsubscribed
+
+	// DeleteIfUnused is DeleteUnsubscribed for all of the partitions or none. The request also gets
+	// GroupNotEmpty if a member still holds one of them, or a transaction has a commit pending for one.
+	// Releases up to 0.7.0 do not know it.
+	DeleteIfUnused
 )
 
 // Limits that the decoders enforce.

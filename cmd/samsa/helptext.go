@@ -166,7 +166,8 @@ Patterns skip the groups of schedulers. Wait topics outlive their group, and the
 		examples: []string{"samsa group delete mail", "samsa group delete 'test.**'"},
 	},
 	"group delete-offsets": {
-		details:  `A TOPIC may also be one partition, such as orders/3. Stop the group's members first.`,
+		details: `A TOPIC may also be one partition, such as orders/3. The group may keep running if no member
+subscribes to one of the topics, and its handlers have no waiting records of them.`,
 		examples: []string{"samsa group delete-offsets mail orders"},
 	},
 	"transaction list": {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 func resetGroup(f *flagSet) func(*invocation) error {
@@ -129,7 +131,10 @@ func deleteOffsets(*flagSet) func(*invocation) error {
 				deletions = append(deletions, samsa.Position{TopicPartition: p.topicPartition(), Offset: -1, Epoch: log.NoEpoch})
 			}
 		}
-		if len(deletions) > 0 && len(info.Members) == 0 { // with members, the cluster rejects the change and lists them
+		if len(deletions) > 0 {
+			if err := c.checkDeletions(info, deletions); err != nil {
+				return err
+			}
 			if err := c.printReset(info, deletions); err != nil {
 				return err
 			}
@@ -143,4 +148,29 @@ func deleteOffsets(*flagSet) func(*invocation) error {
 		c.PrintInfo("offsets deleted: %d", len(deletions))
 		return nil
 	}
+}
+
+// checkDeletions saves the question if the cluster is sure to reject the deletions. If the group has
+// stopped, it warns of the waiting records that they affect.
+func (c *invocation) checkDeletions(info samsa.GroupInfo, deletions []samsa.Position) error {
+	deleted := make(map[samsa.TopicPartition]bool)
+	for _, d := range deletions {
+		deleted[d.TopicPartition] = true
+	}
+	for _, m := range info.Members {
+		if i := slices.IndexFunc(m.Assigned, func(tp samsa.TopicPartition) bool { return deleted[tp] }); i >= 0 {
+			return fmt.Errorf("group %q: %w; close its members first: %s reads %s", info.Name, samsa.ErrGroupNotEmpty, m.ID, m.Assigned[i].Topic)
+		}
+	}
+	waiting := 0
+	for _, p := range info.Partitions {
+		checkpoint := window.ParseCommit(samsa.Position{Offset: p.Committed, Metadata: p.Metadata}).Checkpoint
+		if checkpoint != nil && deleted[p.TopicPartition] {
+			waiting += checkpoint.Waiting
+		}
+	}
+	if waiting > 0 && len(info.Members) == 0 {
+		c.Warn("the handlers have %s there, which they will skip unless their Start includes them", cli.Plural(waiting, "waiting record"))
+	}
+	return nil
 }

@@ -23,6 +23,7 @@ import (
 // MetadataSource is the broker metadata that the group coordinators read. CreatedAt is documented
 // at [group.Metadata], RestoreMark and ConfirmLeader at [node.Node], and the others at cluster.View.
 type MetadataSource interface {
+	optional.TopicDirectory
 	Topic(name string) (partition.Topic, bool)
 	Brokers() []partition.Broker
 	CreatedAt(id partition.ID) (log.Offset, bool)
@@ -253,6 +254,7 @@ type groupMetadata struct {
 
 var (
 	_ optional.RestoreMetadata   = groupMetadata{}
+	_ optional.TopicDirectory    = groupMetadata{}
 	_ optional.IdleMetadata      = groupMetadata{}
 	_ optional.PauseMetadata     = groupMetadata{}
 	_ optional.PlacementMetadata = groupMetadata{}

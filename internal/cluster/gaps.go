@@ -76,6 +76,21 @@ type Backlog struct {
 	ExpectEmpty bool
 }
 
+// GroupPosition returns the offset from which a group will read a partition. committed is -1 if it has
+// no commit there, and startTime is [group.Info.StartTime]. If the leader does not respond, the position
+// is too low at worst.
+func (r *Router) GroupPosition(ctx context.Context, id partition.ID, committed log.Offset, startTime int64) log.Offset {
+	st, _ := r.View.State(id)
+	if committed >= 0 || startTime == 0 || st.Leader == partition.NoBroker {
+		return max(committed, 0)
+	}
+	resp, err := r.FindTime(ctx, st.Leader, partition.FindTimeRequest{ID: id, Time: startTime})
+	if err != nil || resp.Code != partition.OK {
+		return 0
+	}
+	return resp.Offset
+}
+
 // Lag estimates the number of records in a backlog. It leaves out the offsets before the first record
 // if there is a sign of them: a gap, a marker, an aborted batch, or b.ExpectEmpty. inGaps counts those
 // that it leaves out after that record. All offsets from the stable one on count, because they cannot

@@ -74,7 +74,18 @@ func (r *Router) CommitFor(ctx context.Context, name string, ps []offsets.Partit
 	if err := ValidateGroupName(name); err != nil {
 		return err
 	}
-	req := offsets.CommitRequest{Group: name, MemberEpoch: offsets.NoMember, Partitions: ps}
+	return r.commitAsNonMember(ctx, name, offsets.CommitHeld, ps)
+}
+
+// DeleteUnusedOffsets deletes committed offsets of a group that may have members. ps must have only
+// offsets of -1. If the members use one of the topics, or the coordinator runs release 0.7.0 or an
+// earlier one, nothing changes, and the error is as for [Router.CommitFor].
+func (r *Router) DeleteUnusedOffsets(ctx context.Context, name string, ps []offsets.PartitionCommit) error {
+	return r.commitAsNonMember(ctx, name, offsets.DeleteIfUnused, ps)
+}
+
+func (r *Router) commitAsNonMember(ctx context.Context, name string, mode offsets.CommitMode, ps []offsets.PartitionCommit) error {
+	req := offsets.CommitRequest{Group: name, MemberEpoch: offsets.NoMember, Mode: mode, Partitions: ps}
 	err := r.askCoordinator(ctx, OnCoordinator(name), func(ctx context.Context) (partition.Code, error) {
 		resp, err := r.Commit(ctx, req)
 		for _, code := range resp.Partitions {

@@ -21,11 +21,15 @@ const forbiddenRecheckInterval = time.Minute
 // pattern, the result also resolves it. With StartLatest, it may wait briefly for current metadata.
 func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
 	baseline := r.newBaseline(cfg)
+	member := new(memberOrigin)
+	if cfg.Start == consume.AtTime {
+		member.startTime = cfg.Since
+	}
 	if !slices.ContainsFunc(cfg.Topics, topics.IsPattern) {
-		return baselineRouter{r, baseline, new(memberOrigin)}
+		return baselineRouter{r, baseline, member}
 	}
 	p := &patternRouter{
-		Router: r, baseline: baseline, logger: r.Logger, named: make(map[string]bool),
+		Router: r, baseline: baseline, member: member, logger: r.Logger, named: make(map[string]bool),
 		candidates: make(map[string]*candidate), probed: make(chan struct{}, 1),
 	}
 	if cfg.Group != "" {
@@ -49,7 +53,7 @@ func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
 type patternRouter struct {
 	*Router
 	*baseline
-	member   memberOrigin
+	member   *memberOrigin
 	logger   *slog.Logger
 	patterns []string
 	named    map[string]bool // the topics that the consumer lists by name

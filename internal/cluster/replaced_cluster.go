@@ -81,18 +81,21 @@ func (b baselineRouter) Heartbeat(ctx context.Context, req group.HeartbeatReques
 
 // Heartbeat implements consume.Cluster.
 func (p *patternRouter) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	req.Patterns = p.patterns
 	return p.member.heartbeat(ctx, p.Router, req)
 }
 
 // A memberOrigin remembers the cluster in which a consumer has joined its group. A client can return to
 // a cluster that still stores the member, perhaps in the same epoch but with other partitions.
 type memberOrigin struct {
-	cluster atomic.Pointer[partition.UUID]
+	cluster   atomic.Pointer[partition.UUID]
+	startTime int64 // see group.HeartbeatRequest
 }
 
 // heartbeat sends a heartbeat, or makes the member rejoin if its epoch is from another cluster.
 func (m *memberOrigin) heartbeat(ctx context.Context, r *Router, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
 	req = r.withSeenOfCurrentCluster(ctx, req)
+	req.StartTime = m.startTime
 	if v, dialled := r.View.(*remoteMetadataView); dialled {
 		image := &v.snapshot.Load().image
 		switch joined := m.cluster.Load(); {

@@ -94,6 +94,12 @@ type RestoreMetadata interface {
 	RestoreMark(topic partition.UUID) (mark string, exists bool)
 }
 
+// A TopicDirectory is a group.Metadata that can list topics, and find them by ID.
+type TopicDirectory interface {
+	Topics() []partition.Topic
+	TopicByID(id partition.UUID) (partition.Topic, bool)
+}
+
 // PauseMetadata is a group.Metadata that knows which groups of handlers an operator has paused.
 type PauseMetadata interface {
 	IsPaused(group string) bool

@@ -3,6 +3,7 @@ package topics
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -81,4 +82,22 @@ func Match(entry, name string) bool {
 // MatchAny reports whether [Match] is true for one of the entries.
 func MatchAny(entries []string, name string) bool {
 	return slices.ContainsFunc(entries, func(entry string) bool { return Match(entry, name) })
+}
+
+// Matcher returns [MatchAny] for the patterns of a group's members. A pattern that begins with "^" is
+// the regular expression of a Kafka client.
+func Matcher(patterns []string) func(name string) bool {
+	var expressions []*regexp.Regexp
+	for _, pattern := range patterns {
+		if !strings.HasPrefix(pattern, "^") {
+			continue
+		}
+		if expression, err := regexp.Compile(pattern); err == nil {
+			expressions = append(expressions, expression)
+		}
+	}
+	return func(name string) bool {
+		matches := func(e *regexp.Regexp) bool { return e.MatchString(name) }
+		return MatchAny(patterns, name) || slices.ContainsFunc(expressions, matches)
+	}
 }

@@ -138,6 +138,11 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 			partitions[tp] = samsa.GroupPartition{TopicPartition: tp, Committed: -1}
 		}
 	}
+	for _, id := range in.Unstarted {
+		if tp, ok := c.resolve(id); ok {
+			partitions[tp] = samsa.GroupPartition{TopicPartition: tp, Committed: -1}
+		}
+	}
 	committedAt := make(map[samsa.TopicPartition]time.Time)
 	for _, answer := range in.Commits {
 		tp, ok := c.resolve(answer.ID)
@@ -163,7 +168,7 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 	g.Partitions = slices.SortedFunc(maps.Values(partitions), func(a, b samsa.GroupPartition) int {
 		return comparePartitions(a.TopicPartition, b.TopicPartition)
 	})
-	forEachConcurrently(len(g.Partitions), func(i int) { g.Partitions[i] = c.withLag(ctx, g.Partitions[i]) })
+	forEachConcurrently(len(g.Partitions), func(i int) { g.Partitions[i] = c.withLag(ctx, g.Partitions[i], in.StartTime) })
 	for _, p := range g.Partitions {
 		scheduled, _ := window.Scheduled(p)
 		g.Scheduled += scheduled
@@ -227,15 +232,16 @@ func (c *collector) resolve(id partition.ID) (tp samsa.TopicPartition, ok bool) 
 
 // withLag returns gp with its End, Lag and Gap. Offsets without records, which compaction and
 // transactions leave behind, do not count at the start of the lag.
-func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.GroupPartition {
+func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition, startTime int64) samsa.GroupPartition {
 	if c.topic(gp.Topic).Restoring {
 		gp.End = -1
 		return gp
 	}
 	p := c.partition(gp.TopicPartition)
-	next := max(gp.Committed, p.Start, 0)
 	mayBeKafka := errors.Is(c.statusErrs[p.Leader], samsa.ErrUnsupported)
 	topic, _ := c.router.View.Topic(gp.Topic)
+	id := partition.ID{Topic: topic.ID, Partition: gp.Partition}
+	next := max(c.router.GroupPosition(ctx, id, gp.Committed, startTime), p.Start)
 	b := cluster.Backlog{
 		From: next, Stable: p.HighWatermark - p.Undecided, End: p.HighWatermark,
 		ExpectEmpty: topic.EverCompacted() || mayBeKafka && p.HighWatermark-next <= maxTransactionMarkerLag,

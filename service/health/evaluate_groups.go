@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
@@ -163,7 +164,7 @@ func (s *snapshot) evaluateProgress(g *Group) {
 		case len(g.Members) == 0:
 			cause, remedy = "the group has no members", fmt.Sprintf("Start its consumers. If the group is no longer used, not even as a FormerGroup, run `samsa group delete %s`.", word)
 		case !assigned:
-			cause, remedy = "no member consumes them", fmt.Sprintf("Start the consumers of that topic. `samsa group show %s` lists the members.", word)
+			cause, remedy = "no member consumes them", remedyForUnassigned(g.Name, stalled)
 		default:
 			remedy = s.remedyUnlessDiskFull(remedy)
 		}
@@ -173,4 +174,25 @@ func (s *snapshot) evaluateProgress(g *Group) {
 		})
 	}
 	s.evaluateRetries(g, retries > 0 && !g.Stalled)
+}
+
+// remedyForUnassigned returns the remedy for stalled partitions that no member of a running group
+// consumes. It never suggests deleting the offsets of records that handlers have queued.
+func remedyForUnassigned(name string, stalled []samsa.TopicPartition) string {
+	remedy := fmt.Sprintf("Start the consumers of that topic. `samsa group show %s` lists the members.", shellWord(name))
+	var sources []string
+	for _, tp := range stalled {
+		if !group.IsRequeueTopic(name, tp.Topic) {
+			sources = append(sources, tp.Topic)
+		}
+	}
+	sources = slices.Compact(sources)
+	if len(sources) == 0 {
+		return remedy
+	}
+	topic := "TOPIC..."
+	if len(sources) == 1 {
+		topic = shellWord(sources[0])
+	}
+	return fmt.Sprintf("%s If the group no longer reads it, run `samsa group delete-offsets %s %s`.", remedy, shellWord(name), topic)
 }

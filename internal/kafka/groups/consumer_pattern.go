@@ -73,6 +73,16 @@ func (m *memberProxy) hasPeerWithPattern() bool {
 	})
 }
 
+// reportedPatterns returns [group.HeartbeatRequest.Patterns]. It omits a pattern that is longer than a name.
+func (m *memberProxy) reportedPatterns() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if pattern := m.consumer.topicPattern; pattern != nil && !NameTooLong(pattern.String()) {
+		return []string{pattern.String()}
+	}
+	return nil
+}
+
 // consumerAssignment returns clientAssignment without the withheld topics. The caller must hold m.mu.
 func (m *memberProxy) consumerAssignment() []partition.ID {
 	m.consumer.withheld.expire(time.Now())

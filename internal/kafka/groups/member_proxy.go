@@ -279,6 +279,7 @@ func (m *memberProxy) sendHeartbeat(req group.HeartbeatRequest) {
 	ctx, cancel := context.WithTimeout(m.ctx, maxCoordinatorSessionTimeout)
 	defer cancel()
 	req.Host = m.clientHost
+	req.Patterns = m.reportedPatterns()
 	resp, err := m.mgr.router.Heartbeat(ctx, req)
 	if m.ctx.Err() != nil {
 		return

@@ -66,7 +66,7 @@ func (l *clusterConn) commitOrDeleteOffsets(ctx context.Context, r offsets.Commi
 		if err != nil || isErrorExcept(described.Code, partition.UnknownGroup) {
 			return offsets.CommitResponse{Code: described.Code}, err
 		}
-		if len(described.Info.Members) > 0 {
+		if len(described.Info.Members) > 0 && (r.Mode != offsets.DeleteIfUnused || l.subscribesToAny(described.Info.Members, r.Partitions)) {
 			return offsets.CommitResponse{Code: partition.GroupNotEmpty}, nil
 		}
 	}
@@ -96,6 +96,25 @@ func (l *clusterConn) commitOrDeleteOffsets(ctx context.Context, r offsets.Commi
 		}
 	}
 	return all, nil
+}
+
+// subscribesToAny reports whether a member may subscribe to the topic of one of the commits. Kafka
+// would delete the other offsets nonetheless. A member's topics are unknown during a classic rebalance.
+func (l *clusterConn) subscribesToAny(members []group.MemberInfo, commits []offsets.PartitionCommit) bool {
+	used := make(map[partition.UUID]bool)
+	for _, m := range members {
+		if len(m.Topics) == 0 && len(m.Target) == 0 {
+			return true
+		}
+		for _, name := range m.Topics {
+			t, _ := l.metadata.topicByName(name)
+			used[t.ID] = true
+		}
+		for _, id := range slices.Concat(m.Assigned, m.Target) {
+			used[id.Topic] = true
+		}
+	}
+	return slices.ContainsFunc(commits, func(p offsets.PartitionCommit) bool { return used[p.ID.Topic] })
 }
 
 // commitOffsets sends an OffsetCommit request. A partition that is missing from the response gets
@@ -170,7 +189,7 @@ func (l *clusterConn) resolveTopicID(id partition.UUID, name string) partition.U
 	return t.ID
 }
 
-// deleteOffsets deletes committed offsets of a group without members. If none remain, it also
+// deleteOffsets deletes committed offsets of a group. If none remain, it also
 // deletes the group.
 func (l *clusterConn) deleteOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
 	req := kmsg.NewPtrOffsetDeleteRequest()

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+)
+
+func TestDeleteOffsetsOfRunningGroupAsks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, cli := startVirtualCluster(t, 1)
+		cli.mustRun("topic create orders -partitions 2")
+		cli.mustRun("topic create rides")
+		cli.mustRun("group reset mail orders rides -to start -yes")
+		consumer, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"rides"}})
+		require.NoError(t, err)
+		defer func() { _ = consumer.Close() }()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		for range consumer.Records(ctx) {
+		}
+
+		cli.requireExit(1, "group is not empty", "group delete-offsets mail orders rides")
+		cli.requireExit(2, "Add -yes", "group delete-offsets mail orders")
+		require.Contains(t, cli.mustRun("group show mail"), "orders/1")
+		require.Contains(t, cli.mustRun("group delete-offsets mail orders -yes"), "offsets deleted: 2\n")
+		require.NotContains(t, cli.mustRun("group show mail"), "orders")
+	})
+}

@@ -1,0 +1,143 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// Members resolve their patterns themselves, and subscribe to names. They also report the patterns,
+// and the coordinator stores them, so that it knows which new topics a stopped group will read.
+
+const (
+	// maxPatternBytes limits the patterns of a member and of a group. Further ones are ignored.
+	maxPatternBytes = 16 << 10
+
+	// shutdownGap is the longest time between two departures that count as one shutdown of the group.
+	// A member that leaves earlier takes its patterns with it.
+	shutdownGap = 30 * time.Second
+)
+
+// An intent says how members treat partitions that do not exist yet.
+type intent struct {
+	patterns  []string // sorted
+	startTime int64    // see HeartbeatRequest.StartTime
+}
+
+func (a intent) equal(b intent) bool {
+	return a.startTime == b.startTime && slices.Equal(a.patterns, b.patterns)
+}
+
+// intentRecord stores the intent of a group, unless that is zero. Releases up to 0.7.0 skip it, so
+// it names the EpochRecord for which it holds, and is discarded if they have replaced that.
+type intentRecord struct {
+	epoch EpochRecord
+	intent
+}
+
+func (intentRecord) record() {}
+
+func (rec intentRecord) envelope() recordEnvelope {
+	return recordEnvelope{kind: recordKindIntent, tombstone: rec.equal(intent{})}
+}
+
+func (rec intentRecord) encodeFields(w *wire.Writer) {
+	rec.epoch.encodeFields(w)
+	encodeStrings(w, rec.patterns)
+	w.Int64(rec.startTime)
+}
+
+func decodeIntentRecord(r *wire.Reader) intentRecord {
+	return intentRecord{decodeEpochRecord(r), intent{decodeStrings(r, maxTopics), r.Int64()}}
+}
+
+// intentState is the part of a Coordinator that this file maintains.
+type intentState struct {
+	current       intent
+	stored        intentRecord
+	lastDeparture time.Time
+}
+
+// normalizePatterns returns the sorted, distinct patterns that fit into maxPatternBytes.
+func normalizePatterns(all []string) (kept []string) {
+	bytes := 0
+	for _, pattern := range slices.Compact(slices.Sorted(slices.Values(all))) {
+		bytes += listEntryBytes + len(pattern)
+		if bytes > maxPatternBytes {
+			break
+		}
+		kept = append(kept, pattern)
+	}
+	return kept
+}
+
+// intentOfMembers returns the patterns of all members, and their earliest start.
+func (c *Coordinator) intentOfMembers() (all intent) {
+	for i, id := range c.memberIDs {
+		own := c.members[id].intent
+		all.patterns = append(all.patterns, own.patterns...)
+		if i == 0 || own.startTime < all.startTime {
+			all.startTime = own.startTime
+		}
+	}
+	all.patterns = normalizePatterns(all.patterns)
+	return all
+}
+
+// updateIntent applies the intent in an accepted heartbeat.
+func (c *Coordinator) updateIntent(m *member, r *HeartbeatRequest) {
+	reported := intent{normalizePatterns(r.Patterns), r.StartTime}
+	if r.Epoch == Join || !reported.equal(m.intent) {
+		m.intent = reported
+		c.intent.current = c.intentOfMembers()
+	}
+}
+
+// noteDeparture is called before a member is removed. The group keeps the intent that it had when
+// its shutdown began.
+func (c *Coordinator) noteDeparture() {
+	if c.now.Sub(c.intent.lastDeparture) > shutdownGap {
+		c.intent.current = c.intentOfMembers()
+	}
+	c.intent.lastDeparture = c.now
+}
+
+// restoreIntent is called after loading. Each member has the intent of the group until its next heartbeat.
+func (c *Coordinator) restoreIntent() {
+	if c.intent.stored.epoch != c.epochRecord() {
+		return
+	}
+	c.intent.current = c.intent.stored.intent
+	for _, m := range c.members {
+		if m.classic == nil {
+			m.intent = c.intent.current
+		}
+	}
+}
+
+// storeIntent writes the group's intent at the end of a step, if it or the epoch has changed.
+func (c *Coordinator) storeIntent() {
+	if c.groupEpoch == 0 { // the group has been deleted
+		c.intent.current = intent{}
+	}
+	var rec intentRecord
+	if !c.intent.current.equal(intent{}) {
+		rec = intentRecord{c.epochRecord(), c.intent.current}
+	}
+	if rec.epoch != c.intent.stored.epoch || !rec.equal(c.intent.stored.intent) {
+		c.writeRecord(rec)
+	}
+}
+
+func (c *Coordinator) epochRecord() EpochRecord {
+	return EpochRecord{Epoch: c.groupEpoch, Changed: c.epochChangedMs}
+}
+
+// dormantPatterns returns the group's patterns, unless a running member resolves its own.
+func (c *Coordinator) dormantPatterns() []string {
+	if slices.ContainsFunc(c.memberIDs, func(id string) bool { return !c.members[id].options.Away }) {
+		return nil
+	}
+	return c.intent.current.patterns
+}

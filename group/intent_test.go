@@ -1,0 +1,87 @@
+package group
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/offsets"
+)
+
+func (s *coordinatorDriver) joinWithPattern(member, pattern string) {
+	s.heartbeatRoundTrip(HeartbeatRequest{Member: member, Topics: []string{"a"}, Patterns: []string{pattern}, SessionMs: 3_600_000, RebalanceMs: 3_600_000})
+}
+
+func (s *coordinatorDriver) leaveGroup(member string) {
+	s.heartbeatRoundTrip(HeartbeatRequest{Member: member, Epoch: Leave})
+}
+
+func TestStoppedGroupKeepsPatternsOfItsShutdown(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	s.joinWithPattern("x", "old-*")
+	s.joinWithPattern("y", "eu-*")
+	s.joinWithPattern("z", "us-*")
+	require.Empty(t, s.coordinator.dormantPatterns(), "running members resolve their own")
+	s.leaveGroup("x")
+	s.advanceClock(shutdownGap + time.Second)
+	s.leaveGroup("y")
+	s.advanceClock(time.Second)
+	s.leaveGroup("z")
+	require.Equal(t, []string{"eu-*", "us-*"}, s.coordinator.dormantPatterns())
+	s.reloadCoordinator()
+	require.Equal(t, []string{"eu-*", "us-*"}, s.coordinator.dormantPatterns())
+
+	s.join("x", "a")
+	s.leaveGroup("x")
+	s.reloadCoordinator()
+	require.Empty(t, s.coordinator.dormantPatterns(), "the next deploy has no pattern")
+}
+
+func TestPatternsSurviveCrashOfMemberAndCoordinator(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	s.joinWithPattern("x", "eu-*")
+	s.reloadCoordinator()
+	s.advanceClock(2 * time.Hour)
+	require.Equal(t, []string{"eu-*"}, s.coordinator.dormantPatterns())
+
+	s.deleteCommits("", offsets.NoMember, "")
+	require.Equal(t, intentRecord{}, s.records[len(s.records)-1], "deleted with the group")
+}
+
+func TestPatternsAreDiscardedAfterRebalanceByEarlierRelease(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	s.joinWithPattern("x", "eu-*")
+	s.leaveGroup("x")
+	isIntent := func(rec Record) bool {
+		_, ok := rec.(intentRecord)
+		return ok
+	}
+	skipped := slices.DeleteFunc(slices.Clone(s.records), func(rec Record) bool { return !isIntent(rec) })
+	s.records = slices.DeleteFunc(s.records, isIntent)
+	s.reloadCoordinator()
+	s.join("y", "a")
+	s.leaveGroup("y")
+
+	s.records = append(skipped, s.records...)
+	s.reloadCoordinator()
+	require.Empty(t, s.coordinator.dormantPatterns())
+	require.Equal(t, intentRecord{}, s.records[len(s.records)-1])
+}
+
+func TestIntentRecordLayout(t *testing.T) {
+	rec := intentRecord{EpochRecord{Epoch: 3, Changed: 4}, intent{[]string{"a*"}, 5}}
+	key, value := EncodeRecord("g", rec)
+	require.Equal(t, "\x00\x12\x00\x01g", string(key))
+	require.Equal(t, "\x00\x01"+"\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x04"+"\x01\x02a*"+"\x00\x00\x00\x00\x00\x00\x00\x05", string(value))
+	_, decoded, err := DecodeRecord(key, value)
+	require.NoError(t, err)
+	require.Equal(t, rec, decoded)
+
+	_, value = EncodeRecord("g", intentRecord{})
+	require.Nil(t, value)
+	_, decoded, err = DecodeRecord(key, nil)
+	require.NoError(t, err)
+	require.Equal(t, intentRecord{}, decoded)
+}

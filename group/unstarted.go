@@ -1,0 +1,77 @@
+package group
+
+import (
+	"slices"
+
+	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A description is the reply of the task that serves [Service.Describe].
+type description struct {
+	DescribeResponse
+	dormantPatterns []string
+}
+
+// unstartedPartitions returns [Info.Unstarted]. It may visit all topics, so it does not run in a task.
+func (s *Service) unstartedPartitions(info *Info, patterns []string) (unstarted []partition.ID) {
+	if info.Began == 0 { // no member has ever joined, so its consumers choose their partitions themselves
+		return nil
+	}
+	committed := make(map[partition.ID]bool, len(info.Commits))
+	newAfter := make(map[partition.UUID]log.Offset) // a partition that was created later is new to the group
+	for _, c := range info.Commits {
+		if deploy.IsRetired(c.Commit.Metadata) { // another group reads the topic
+			patterns = nil
+			continue
+		}
+		committed[c.ID] = true
+		createdAt, _ := s.meta.CreatedAt(c.ID)
+		newAfter[c.ID.Topic] = max(newAfter[c.ID.Topic], createdAt, info.Began)
+	}
+	for _, topic := range s.matchingTopics(patterns) {
+		newAfter[topic] = info.Began
+	}
+	for topic, after := range newAfter {
+		for id := (partition.ID{Topic: topic}); ; id.Partition++ {
+			if committed[id] {
+				continue
+			}
+			createdAt, exists := s.meta.CreatedAt(id)
+			if !exists {
+				break
+			}
+			if createdAt > after && s.isAssignable(topic) {
+				unstarted = append(unstarted, id)
+			}
+		}
+	}
+	slices.SortFunc(unstarted, offsets.CompareID)
+	return unstarted
+}
+
+// matchingTopics returns the application's topics that one of the patterns matches.
+func (s *Service) matchingTopics(patterns []string) (ids []partition.UUID) {
+	directory, ok := s.meta.(optional.TopicDirectory)
+	if !ok || len(patterns) == 0 {
+		return nil
+	}
+	matches := topics.Matcher(patterns)
+	exists := func(name string) bool {
+		_, _, ok := s.meta.Topic(name)
+		return ok
+	}
+	for _, t := range directory.Topics() {
+		if !matches(t.Config.Name) || topics.IsInternal(t.Config.Name) {
+			continue
+		}
+		if _, role := topics.Classify(t.Config, exists); role == topics.Application {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,93 @@
+package lag
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/health"
+)
+
+// A fixture is a broker in virtual time, and the group "mail".
+type fixture struct {
+	*testing.T
+	cluster  *samsatest.Cluster
+	client   *samsa.Client
+	group    *samsa.Group
+	producer *samsa.Producer
+}
+
+func run(t *testing.T, test func(*fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Start(t, 1)
+		producer, err := c.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+		require.NoError(t, err)
+		test(&fixture{t, c, c.Client(), c.Client().Group("mail"), producer})
+	})
+}
+
+func (f *fixture) create(topic string, partitions int) {
+	require.NoError(f, f.client.CreateTopic(f.Context(), samsa.TopicConfig{Name: topic, Partitions: partitions}))
+}
+
+// fill sends one record to each partition of a topic.
+func (f *fixture) fill(topic string) {
+	var records []samsa.Record
+	for _, p := range f.client.Topic(topic).Partitions() {
+		records = append(records, samsa.Record{Topic: topic, Partition: p.ID(), Key: []byte("k"), Value: []byte("1")})
+	}
+	_, err := f.producer.SendAll(f.Context(), records)
+	require.NoError(f, err)
+}
+
+// background calls do until stop is called or the test ends, and gives it time to commit.
+func (f *fixture) background(do func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(f.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		do(ctx)
+	}()
+	stop = func() {
+		cancel()
+		<-done
+	}
+	f.Cleanup(stop)
+	time.Sleep(10 * time.Second)
+	return stop
+}
+
+func (f *fixture) consume(start samsa.Start, topics ...string) (stop func()) {
+	consumer, err := f.client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: topics, Start: start})
+	require.NoError(f, err)
+	return f.background(func(ctx context.Context) {
+		defer func() { _ = consumer.Close() }()
+		for range consumer.Records(ctx) {
+		}
+	})
+}
+
+// requireLag checks the lag by topic, both in Group.Info and in a health check.
+func (f *fixture) requireLag(want map[string]int) {
+	f.Helper()
+	info, err := f.group.Info(f.Context())
+	require.NoError(f, err)
+	report := health.Check(f.Context(), health.Config{Client: f.client})
+	require.Len(f, report.Groups, 1)
+	for _, partitions := range [][]samsa.GroupPartition{info.Partitions, report.Groups[0].Partitions} {
+		got := make(map[string]int)
+		for _, p := range partitions {
+			got[p.Topic] += int(p.Lag)
+		}
+		require.Equal(f, want, got)
+	}
+}
+
+func deletion(topic string) samsa.Position {
+	return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1}
+}
