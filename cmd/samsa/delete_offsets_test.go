@@ -16,7 +16,7 @@ func TestDeleteOffsetsOfRunningGroupAsks(t *testing.T) {
 		cluster, cli := startVirtualCluster(t, 1)
 		cli.mustRun("topic create orders -partitions 2")
 		cli.mustRun("topic create rides")
-		cli.mustRun("group reset mail orders rides -to start -yes")
+		require.NoError(t, cluster.Client().Group("mail").Reset(t.Context(), samsa.StartEarliest, "orders", "rides"))
 		consumer, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"rides"}})
 		require.NoError(t, err)
 		defer func() { _ = consumer.Close() }()

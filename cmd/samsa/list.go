@@ -31,8 +31,14 @@ func listTopics(f *flagSet) func(*invocation) error {
 		counter := recordcount.New(c.client, report, nil)
 		ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
 		defer cancel()
+		counts := make(map[string]recordcount.Count)
+		if !c.JSON {
+			for i, count := range counter.Topics(ctx, listed) {
+				counts[listed[i].Config.Name] = count
+			}
+		}
 		err := cli.PrintList(&c.Console, listed, []any{"TOPIC", "PARTITIONS", "REPLICAS", "RECORDS", "SIZE", "RETENTION"}, func(t health.Topic) []any {
-			records, retention := formatRecords(counter.Topic(ctx, t)), cli.FormatDuration(t.Config.Retention)
+			records, retention := formatRecords(counts[t.Config.Name]), cli.FormatDuration(t.Config.Retention)
 			if t.Config.CompactAndDelete {
 				retention += ", compacted"
 			} else if t.Config.Compact {

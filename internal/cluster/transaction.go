@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/txn"
@@ -85,21 +87,24 @@ func (r *Router) Transactions(ctx context.Context, req txn.ListRequest) ([]txn.I
 	} else if err != nil {
 		return nil, err
 	}
-	var all []txn.Info
-	for _, p := range slices.Concat(r.partitionsByAvailability(t)) {
-		if req.Name != "" && p != group.PartitionOf(req.Name, len(t.Partitions)) {
-			continue
+	partitions := slices.DeleteFunc(slices.Concat(r.partitionsByAvailability(t)), func(p partition.PartitionID) bool {
+		return req.Name != "" && p != group.PartitionOf(req.Name, len(t.Partitions))
+	})
+	lists := make([][]txn.Info, len(partitions))
+	errs := make([]error, len(partitions))
+	parallel.ForEach(len(partitions), parallel.MaxRequests, func(i int) {
+		own := req
+		own.Partition = partitions[i]
+		list, err := r.TransactionsIn(ctx, own)
+		if err != nil {
+			errs[i] = fmt.Errorf("coordinator of %s/%d: %w", control.OffsetsTopic, own.Partition, err)
+			return
 		}
-		req.Partition = p
-		var some []txn.Info
-		if some, err = r.TransactionsIn(ctx, req); err != nil {
-			err = fmt.Errorf("coordinator of %s/%d: %w", control.OffsetsTopic, p, err)
-			break
-		}
-		all = append(all, some...)
-	}
+		lists[i] = list
+	})
+	all := slices.Concat(lists...)
 	slices.SortFunc(all, func(a, b txn.Info) int { return strings.Compare(a.Name, b.Name) })
-	return all, err
+	return all, cmp.Or(errs...)
 }
 
 // TransactionsIn is like [Router.Transactions] for req.Partition alone.

@@ -28,13 +28,14 @@ func (c *conn) handleAlterPartitionAssignments(ctx context.Context, req *kmsg.Al
 	} else {
 		c.listener.refreshMetadata(ctx)
 	}
+	var batch requestBatch
 	for _, reqTopic := range req.Topics {
 		t, code := c.operableTopic(ctx, reqTopic.Topic)
 		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(reqPart kmsg.AlterPartitionAssignmentsRequestTopicPartition) int32 { return reqPart.Partition })
 		respTopic := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.AlterPartitionAssignmentsResponseTopicPartition, len(reqTopic.Partitions))
-		forEachParallel(len(reqTopic.Partitions), func(i int) {
+		batch.add(len(reqTopic.Partitions), func(i int) {
 			reqPart, respPart := &reqTopic.Partitions[i], &respTopic.Partitions[i]
 			respPart.Default()
 			if respPart.Partition, respPart.ErrorCode = reqPart.Partition, partitionError(t, reqPart.Partition, code); respPart.ErrorCode == 0 {
@@ -45,6 +46,7 @@ func (c *conn) handleAlterPartitionAssignments(ctx context.Context, req *kmsg.Al
 		})
 		resp.Topics = append(resp.Topics, respTopic)
 	}
+	batch.run()
 	return resp
 }
 

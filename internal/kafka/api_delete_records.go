@@ -26,6 +26,7 @@ func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsR
 	}
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
+	var batch requestBatch
 	for i := range req.Topics {
 		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
 		respTopic.Default()
@@ -35,7 +36,7 @@ func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsR
 		if code == 0 && cluster.CheckNotInternal(reqTopic.Topic) != nil {
 			code = errcode.InvalidTopic
 		}
-		forEachParallel(len(reqTopic.Partitions), func(k int) {
+		batch.add(len(reqTopic.Partitions), func(k int) {
 			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
 			respPart.Default()
 			respPart.Partition = reqPart.Partition
@@ -45,6 +46,7 @@ func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsR
 			}
 		})
 	}
+	batch.run()
 	return resp
 }
 

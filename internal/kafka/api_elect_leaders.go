@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/acl"
@@ -42,12 +43,13 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 			resp.ErrorCode = errcode.ClusterAuthorizationFailed
 		}
 	}
+	var batch requestBatch
 	for _, reqTopic := range req.Topics {
 		t, code := c.operableTopic(ctx, reqTopic.Topic)
 		code = cmp.Or(resp.ErrorCode, code)
 		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(n int32) int32 { return n })
 		results := make([]kmsg.ElectLeadersResponseTopicPartition, len(reqTopic.Partitions))
-		forEachParallel(len(reqTopic.Partitions), func(i int) {
+		batch.add(len(reqTopic.Partitions), func(i int) {
 			respPart := &results[i]
 			respPart.Default()
 			if respPart.Partition, respPart.ErrorCode = reqTopic.Partitions[i], partitionError(t, reqTopic.Partitions[i], code); respPart.ErrorCode == 0 {
@@ -58,12 +60,14 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 		})
 		respTopic := kmsg.NewElectLeadersResponseTopic()
 		respTopic.Topic = reqTopic.Topic
-		for _, respPart := range results {
-			if !all || respPart.ErrorCode != errcode.ElectionNotNeeded { // as in Kafka
-				respTopic.Partitions = append(respTopic.Partitions, respPart)
-			}
-		}
+		respTopic.Partitions = results
 		resp.Topics = append(resp.Topics, respTopic)
+	}
+	batch.run()
+	for i := range resp.Topics {
+		resp.Topics[i].Partitions = slices.DeleteFunc(resp.Topics[i].Partitions, func(p kmsg.ElectLeadersResponseTopicPartition) bool {
+			return all && p.ErrorCode == errcode.ElectionNotNeeded // as in Kafka
+		})
 	}
 	return resp
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/txn"
@@ -77,17 +78,16 @@ func newTransactionFilter(req *kmsg.ListTransactionsRequest) (matches func(txn.I
 }
 
 // coordinatedTransactions describes the transactional IDs that this listener coordinates.
-func (l *Listener) coordinatedTransactions(ctx context.Context) (all []txn.Info, err error) {
+func (l *Listener) coordinatedTransactions(ctx context.Context) ([]txn.Info, error) {
 	partitions, err := l.coordinatedPartitions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range partitions {
-		some, err := l.router.TransactionsIn(ctx, txn.ListRequest{Partition: p})
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, some...)
+	lists, err := parallel.Map(ctx, partitions, func(ctx context.Context, p partition.PartitionID) ([]txn.Info, error) {
+		return l.router.TransactionsIn(ctx, txn.ListRequest{Partition: p})
+	})
+	if err != nil {
+		return nil, err
 	}
-	return all, nil
+	return slices.Concat(lists...), nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/internal/backlog"
+	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
 // Count returns the number of a group's jobs in each state. It takes the numbers from the group's commits,
@@ -30,9 +31,13 @@ func Count(ctx context.Context, client *samsa.Client, group string) (n Counts, e
 		}
 	})
 	n.Running, n.Waiting = n.Running+g.unlistedRunning, max(n.Waiting-g.unlistedRunning, 0)
-	for _, topic := range g.scheduledTopics(ctx) {
-		g.tolerate(g.countScheduled(ctx, topic, &n))
-	}
+	g.forEachScheduledTopic(ctx, func(topic string) error {
+		pending, err := scheduler.Count(ctx, client, topic)
+		mu.Lock()
+		defer mu.Unlock()
+		n.Scheduled += pending
+		return err
+	})
 	g.tolerate(g.countDead(ctx, &n))
 	if err := ctx.Err(); err != nil {
 		return Counts{}, wrapError(group, g.explainReadTimeout(ctx, err))

@@ -33,9 +33,7 @@ func List(ctx context.Context, client *samsa.Client, group string, q Query) (Pag
 		return Page{}, wrapError(group, err)
 	}
 	g.listSources(ctx, sel)
-	for _, topic := range g.scheduledTopics(ctx) {
-		g.tolerate(g.listScheduled(ctx, topic, sel))
-	}
+	g.forEachScheduledTopic(ctx, func(topic string) error { return g.listScheduled(ctx, topic, sel) })
 	g.tolerate(g.listDead(ctx, sel))
 	if err := ctx.Err(); err != nil {
 		return Page{}, wrapError(group, g.explainReadTimeout(ctx, err))

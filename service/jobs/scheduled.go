@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/internal/control"
 	"github.com/samsalog/samsa/service/internal/scheduler"
@@ -28,10 +29,10 @@ func (g *groupView) scheduledTopics(ctx context.Context) (names []string) {
 	})
 }
 
-func (g *groupView) countScheduled(ctx context.Context, topic string, n *Counts) error {
-	pending, err := scheduler.Count(ctx, g.client, topic)
-	n.Scheduled += pending
-	return err
+// forEachScheduledTopic calls do for several of the scheduledTopics at a time, and tolerates its errors.
+func (g *groupView) forEachScheduledTopic(ctx context.Context, do func(topic string) error) {
+	names := g.scheduledTopics(ctx)
+	parallel.ForEach(len(names), parallel.MaxRequests, func(i int) { g.tolerate(do(names[i])) })
 }
 
 func (g *groupView) listScheduled(ctx context.Context, topic string, sel *selection) error {
@@ -50,7 +51,7 @@ func (g *groupView) listScheduled(ctx context.Context, topic string, sel *select
 			Name: name, Ref: name, ID: j.ID, State: Scheduled, Record: j.Record,
 			Attempts: j.Attempts, Error: j.Error, Due: j.Due,
 		})
-		return key.compare(&sel.horizon) < 0
+		return sel.precedesHorizon(key)
 	}
 	if sel.ID != "" {
 		j, ok, err := scheduler.Get(ctx, g.client, topic, sel.ID)
@@ -71,7 +72,7 @@ func (g *groupView) listScheduled(ctx context.Context, topic string, sel *select
 		}
 		add(j)
 	})
-	if err != nil || visited < limit || latest.compare(&sel.horizon) >= 0 {
+	if err != nil || visited < limit || !sel.precedesHorizon(latest) {
 		return err
 	}
 	return scheduler.VisitAfter(ctx, g.client, topic, sel.after.inScheduler(topic), add)

@@ -87,6 +87,13 @@ func (s *selection) overlaps(first, last *sortKey) bool {
 
 func (s *selection) admits(key sortKey) bool { return s.overlaps(&key, &key) }
 
+// precedesHorizon reports whether a job with the given key would still fit.
+func (s *selection) precedesHorizon(key sortKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return key.compare(&s.horizon) < 0
+}
+
 // admitsState reports whether any job in a state could enter the selection.
 func (s *selection) admitsState(state State) bool {
 	return s.overlaps(&sortKey{Rank: state.rank(), Due: math.MinInt64}, &sortKey{Rank: state.rank(), Due: math.MaxInt64})

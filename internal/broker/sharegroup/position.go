@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/partition"
 )
@@ -12,6 +13,7 @@ import (
 // reports whether that has made the cursors outdated, and whether a partition has to wait for a leader.
 func (f *fetch) route(ctx context.Context) (byLeader map[partition.BrokerID][]*fetchPartition, repositioned, unavailable bool) {
 	byLeader = make(map[partition.BrokerID][]*fetchPartition)
+	var uninitialized []*fetchPartition
 	for _, p := range f.parts {
 		st, _ := f.Router.View.State(p.id)
 		switch {
@@ -20,8 +22,7 @@ func (f *fetch) route(ctx context.Context) (byLeader map[partition.BrokerID][]*f
 		case st.Leader == partition.NoBroker || f.Router.RestoreMark(p.id.Topic) != "":
 			unavailable = true
 		case p.cursor.State == share.Uninitialized:
-			ok := f.initialize(ctx, p, st.Leader)
-			repositioned, unavailable = repositioned || ok, unavailable || !ok
+			uninitialized = append(uninitialized, p)
 		case 0 <= p.cursor.Epoch && p.cursor.Epoch < st.LossyEpoch:
 			ok := f.truncateToLog(ctx, p, st)
 			repositioned, unavailable = repositioned || ok, unavailable || !ok
@@ -29,15 +30,28 @@ func (f *fetch) route(ctx context.Context) (byLeader map[partition.BrokerID][]*f
 			p.epoch, byLeader[st.Leader] = st.Epoch, append(byLeader[st.Leader], p)
 		}
 	}
+	starts := make([]*share.Start, len(uninitialized))
+	parallel.ForEach(len(starts), parallel.MaxRequests, func(i int) { starts[i] = f.findStart(ctx, uninitialized[i]) })
+	for i, p := range uninitialized {
+		if starts[i] != nil && f.initialize(p, *starts[i]) {
+			repositioned = true
+		} else {
+			unavailable = true
+		}
+	}
 	return byLeader, repositioned, unavailable
 }
 
-// initialize sets the group's first position in a partition, and reports whether it has.
-func (f *fetch) initialize(ctx context.Context, p *fetchPartition, leader partition.BrokerID) bool {
-	info, err := f.Router.Info(ctx, leader, partition.InfoRequest{ID: p.id})
+// findStart returns the offsets at which the group may start in a partition, or nil if its leader does not respond.
+func (f *fetch) findStart(ctx context.Context, p *fetchPartition) *share.Start {
+	st, _ := f.Router.View.State(p.id)
+	if st.Leader == partition.NoBroker {
+		return nil
+	}
+	info, err := f.Router.Info(ctx, st.Leader, partition.InfoRequest{ID: p.id})
 	created, exists := f.CreatedAt(p.id)
 	if err != nil || info.Code != partition.OK || !exists {
-		return false
+		return nil
 	}
 	start := share.Start{Created: created, Earliest: info.Start, Configured: info.HighWatermark, Epoch: info.Epoch}
 	switch {
@@ -45,14 +59,19 @@ func (f *fetch) initialize(ctx context.Context, p *fetchPartition, leader partit
 		start.Configured = info.Start
 	case f.config.Lookback > 0:
 		since := max(time.Now().Add(-f.config.Lookback).UnixMilli(), 0)
-		found, err := f.Router.FindTime(ctx, leader, partition.FindTimeRequest{ID: p.id, Time: since, Uncommitted: !f.config.ReadCommitted})
+		found, err := f.Router.FindTime(ctx, st.Leader, partition.FindTimeRequest{ID: p.id, Time: since, Uncommitted: !f.config.ReadCommitted})
 		if err != nil || found.Code != partition.OK {
-			return false
+			return nil
 		}
 		start.Configured = found.Offset
 	case f.config.ReadCommitted:
 		start.Configured = info.Stable()
 	}
+	return &start
+}
+
+// initialize sets the group's first position in a partition, and reports whether it has.
+func (f *fetch) initialize(p *fetchPartition, start share.Start) bool {
 	var code partition.Code
 	if f.apply(func(g *share.Group) { code = g.Initialize(p.id, start) }); code != partition.OK {
 		f.fail(p, code)

@@ -81,19 +81,30 @@ func runAll(ctx context.Context, plans []plannedCount) []Count {
 }
 
 // Topic returns the number of records that a topic retains.
-func (c *Counter) Topic(ctx context.Context, t health.Topic) (total Count) {
-	if t.Records <= 0 || t.Config.Compact { // compaction removes records at any time
-		return Count{t.Records, t.Records > 0}
-	}
+func (c *Counter) Topic(ctx context.Context, t health.Topic) Count {
+	return c.Topics(ctx, []health.Topic{t})[0]
+}
+
+// Topics is [Counter.Topic] for several distinct topics.
+func (c *Counter) Topics(ctx context.Context, topics []health.Topic) []Count {
+	totals := make([]Count, len(topics))
 	var plans []plannedCount
-	for _, p := range t.Partitions {
-		tp := samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID}
-		plans = append(plans, c.planRange(tp, p.Start, p.HighWatermark, p.Gap))
+	var owners []int // the index of each plan's topic
+	for i, t := range topics {
+		if t.Records <= 0 || t.Config.Compact { // compaction removes records at any time
+			totals[i] = Count{t.Records, t.Records > 0}
+			continue
+		}
+		for _, p := range t.Partitions {
+			tp := samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID}
+			plans = append(plans, c.planRange(tp, p.Start, p.HighWatermark, p.Gap))
+			owners = append(owners, i)
+		}
 	}
-	for _, n := range runAll(ctx, plans) {
-		total = total.Plus(n)
+	for i, n := range runAll(ctx, plans) {
+		totals[owners[i]] = totals[owners[i]].Plus(n)
 	}
-	return total
+	return totals
 }
 
 // Lag is [window.Lag] without markers and aborted records.

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -201,17 +203,20 @@ func (b *Binding) choosePartitions(ctx context.Context, state partition.Topic, l
 	for n := limit; n > 0; n-- {
 		counts = append(counts, n)
 	}
-	for p := range state.Partitions {
-		err := b.scan(ctx, state, samsa.PartitionID(p), -1, func(rec samsa.Record) {
+	var mu sync.Mutex // guards hasValues and counts
+	err := parallel.Do(ctx, parallel.Numbers[samsa.PartitionID](len(state.Partitions)), func(ctx context.Context, p samsa.PartitionID) error {
+		return b.scan(ctx, state, p, -1, func(rec samsa.Record) {
+			mu.Lock()
+			defer mu.Unlock()
 			hasValues = hasValues || rec.Value != nil
 			counts = slices.DeleteFunc(counts, func(n int) bool {
 				home, keyed := state.Config.KeyHash.Partition(rec.Key, n)
 				return keyed && rec.Value != nil && home != rec.Partition
 			})
 		})
-		if err != nil {
-			return 0, false, err
-		}
+	})
+	if err != nil {
+		return 0, false, err
 	}
 	if len(counts) == 0 {
 		return 0, false, fmt.Errorf("%w: the values in topic %q are not spread by key over at most %d partitions, which topic %q has; copy them to a new topic with that number",

@@ -104,8 +104,8 @@ func (s *snapshot) addRows(ctx context.Context, client *samsa.Client, previous *
 	s.counter = recordcount.New(client, s.Report, previous.counter)
 	s.addTopics(ctx, previous)
 	s.addGroups(ctx, previous)
-	for i, t := range s.Topics {
-		s.topics[i].Count = s.counter.Topic(ctx, t)
+	for i, count := range s.counter.Topics(ctx, s.Topics) {
+		s.topics[i].Count = count
 	}
 }
 
