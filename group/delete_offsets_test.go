@@ -88,3 +88,18 @@ func TestDeleteIfUnusedDeletesAllOrNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestDeleteUnsubscribedKeepsOnlySubscribedTopics(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	s.commit("", offsets.NoMember, "a0 b0")
+	s.join("x", "a")
+	r := offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember}
+	for _, id := range parsePartitionIDs("b0 a0") {
+		r.Partitions = append(r.Partitions, offsets.PartitionCommit{ID: id, Offset: -1})
+	}
+	s.step(Commit{Token: 1000, Request: r})
+	require.Len(t, s.coordinator.Committed(), 2, "the default mode deletes nothing")
+	r.Mode = offsets.DeleteUnsubscribed
+	s.step(Commit{Token: 1001, Request: r})
+	require.Equal(t, []partition.UUID{{1}}, s.coordinator.Committed())
+}

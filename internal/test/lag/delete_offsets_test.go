@@ -75,9 +75,23 @@ func TestOffsetsOfQueuedRecordsAreNotDeleted(t *testing.T) {
 		}
 		require.NoError(f, f.group.Reset(f.Context(), samsa.StartEarliest, queues...))
 		f.create("rides", 1)
-		f.consume(samsa.StartEarliest, "rides")
+		stop := f.consume(samsa.StartEarliest, "rides")
 		for _, topic := range queues {
 			require.ErrorContains(f, f.group.Commit(f.Context(), deletion(topic)), "has waiting records")
 		}
+		stop()
+		require.NoError(f, f.group.Commit(f.Context(), deletion(queues[0])), "a stopped group accepts any commit")
+	})
+}
+
+func TestPatternProtectsOffsetsOfTopicThatItSkips(t *testing.T) {
+	run(t, func(f *fixture) {
+		skipped := topics.ControlTopic("tenant")
+		f.create(skipped, 1)
+		require.NoError(f, f.group.Reset(f.Context(), samsa.StartEarliest, skipped))
+		stop := f.consume(samsa.StartEarliest, "tenant**")
+		require.ErrorIs(f, f.group.Commit(f.Context(), deletion(skipped)), samsa.ErrGroupNotEmpty)
+		stop()
+		require.NoError(f, f.group.Commit(f.Context(), deletion(skipped)))
 	})
 }
