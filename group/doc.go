@@ -74,6 +74,8 @@
 //   - Preferring the partitions of a member's own broker: assignor_local.go
 //   - Offsets in transactions: transaction.go
 //   - Hosting a share group: share.go, service_share.go
+//   - The partitions that a group has yet to start: unstarted.go, intent.go
+//   - Deleting commits while the group has members: delete_offsets.go
 //   - Restoring commits: restore.go
 //   - Limits on groups, members and offsets: limits.go
 //   - Heartbeats of idle members: parking.go

@@ -19,6 +19,10 @@ type description struct {
 
 // unstartedPartitions returns [Info.Unstarted]. It may visit all topics, so it does not run in a task.
 func (s *Service) unstartedPartitions(info *Info, patterns []string) (unstarted []partition.ID) {
+	directory, ok := s.meta.(optional.TopicDirectory)
+	if !ok {
+		return nil
+	}
 	if info.Began == 0 { // no member has ever joined, so its consumers choose their partitions themselves
 		return nil
 	}
@@ -33,19 +37,17 @@ func (s *Service) unstartedPartitions(info *Info, patterns []string) (unstarted 
 		createdAt, _ := s.meta.CreatedAt(c.ID)
 		newAfter[c.ID.Topic] = max(newAfter[c.ID.Topic], createdAt, info.Began)
 	}
-	for _, topic := range s.matchingTopics(patterns) {
+	for _, topic := range s.matchingTopics(directory, patterns) {
 		newAfter[topic] = info.Began
 	}
 	for topic, after := range newAfter {
-		for id := (partition.ID{Topic: topic}); ; id.Partition++ {
+		t, _ := directory.TopicByID(topic)
+		for n := range partition.PartitionID(len(t.Partitions)) {
+			id := partition.ID{Topic: topic, Partition: n}
 			if committed[id] {
 				continue
 			}
-			createdAt, exists := s.meta.CreatedAt(id)
-			if !exists {
-				break
-			}
-			if createdAt > after && s.isAssignable(topic) {
+			if createdAt, _ := s.meta.CreatedAt(id); createdAt > after && s.isAssignable(topic) {
 				unstarted = append(unstarted, id)
 			}
 		}
@@ -55,9 +57,8 @@ func (s *Service) unstartedPartitions(info *Info, patterns []string) (unstarted 
 }
 
 // matchingTopics returns the application's topics that one of the patterns matches.
-func (s *Service) matchingTopics(patterns []string) (ids []partition.UUID) {
-	directory, ok := s.meta.(optional.TopicDirectory)
-	if !ok || len(patterns) == 0 {
+func (s *Service) matchingTopics(directory optional.TopicDirectory, patterns []string) (ids []partition.UUID) {
+	if len(patterns) == 0 {
 		return nil
 	}
 	matches := topics.Matcher(patterns)
