@@ -71,7 +71,7 @@ func (s *recordSearch) run(ctx context.Context) ([]samsa.Record, error) {
 			break
 		}
 	}
-	return s.mergeMatchesByTime(), nil
+	return s.mergeMatchesByTime(), nil //nolint:nilerr // a timeout yields partial results
 }
 
 // searchNextChunk reads the next size offsets of range i and returns the number of matches. If it
