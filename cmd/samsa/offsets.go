@@ -1,12 +1,16 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 func resetGroup(f *flagSet) func(*invocation) error {
@@ -75,21 +79,17 @@ func (c *invocation) findPartitions(args []string, partition int) (all []namedPa
 
 // resolveReset returns the offsets to commit in the given partitions or, if there are none, in all topics of
 // the group.
-func (c *invocation) resolveReset(g *samsa.Group, pos position, partitions []namedPartition) (all []samsa.Position, err error) {
+func (c *invocation) resolveReset(g *samsa.Group, pos position, partitions []namedPartition) ([]samsa.Position, error) {
 	if len(partitions) == 0 {
 		return g.Positions(c.ctx, pos.start())
 	}
-	for _, p := range partitions {
-		at, err := pos.resolve(c.ctx, p)
-		if err != nil {
-			return nil, err
+	return parallel.Map(c.ctx, partitions, func(ctx context.Context, p namedPartition) (samsa.Position, error) {
+		at, err := pos.resolve(ctx, p)
+		if err == nil && pos.isOffset && (at.offset < at.start || at.offset > at.end) { // the group would silently start elsewhere
+			err = fmt.Errorf("offset %d is not in %s; give one from %d to %d", at.offset, p, at.start, at.end)
 		}
-		if pos.isOffset && (at.offset < at.start || at.offset > at.end) { // the group would silently start elsewhere
-			return nil, fmt.Errorf("offset %d is not in %s; give one from %d to %d", at.offset, p, at.start, at.end)
-		}
-		all = append(all, samsa.Position{TopicPartition: p.topicPartition(), Offset: at.offset, Epoch: log.NoEpoch})
-	}
-	return all, nil
+		return samsa.Position{TopicPartition: p.topicPartition(), Offset: at.offset, Epoch: log.NoEpoch}, err
+	})
 }
 
 // printReset prints the offsets that a reset would commit.
@@ -131,7 +131,10 @@ func deleteOffsets(*flagSet) func(*invocation) error {
 				deletions = append(deletions, samsa.Position{TopicPartition: p.topicPartition(), Offset: -1, Epoch: log.NoEpoch})
 			}
 		}
-		if len(deletions) > 0 && len(info.Members) == 0 { // with members, the cluster rejects the change and lists them
+		if len(deletions) > 0 {
+			if err := c.checkDeletions(info, deletions); err != nil {
+				return err
+			}
 			if err := c.printReset(info, deletions); err != nil {
 				return err
 			}
@@ -145,4 +148,29 @@ func deleteOffsets(*flagSet) func(*invocation) error {
 		c.PrintInfo("offsets deleted: %d", len(deletions))
 		return nil
 	}
+}
+
+// checkDeletions saves the question if the cluster is sure to reject the deletions. If the group has
+// stopped, it warns of the waiting records that they affect.
+func (c *invocation) checkDeletions(info samsa.GroupInfo, deletions []samsa.Position) error {
+	deleted := make(map[samsa.TopicPartition]bool)
+	for _, d := range deletions {
+		deleted[d.TopicPartition] = true
+	}
+	for _, m := range info.Members {
+		if i := slices.IndexFunc(m.Assigned, func(tp samsa.TopicPartition) bool { return deleted[tp] }); i >= 0 {
+			return fmt.Errorf("group %q: %w; close its members first: %s reads %s", info.Name, samsa.ErrGroupNotEmpty, m.ID, m.Assigned[i].Topic)
+		}
+	}
+	waiting := 0
+	for _, p := range info.Partitions {
+		checkpoint := window.ParseCommit(samsa.Position{Offset: p.Committed, Metadata: p.Metadata}).Checkpoint
+		if checkpoint != nil && deleted[p.TopicPartition] {
+			waiting += checkpoint.Waiting
+		}
+	}
+	if waiting > 0 && len(info.Members) == 0 {
+		c.Warn("the handlers have %s there, which they will skip unless their Start includes them", cli.Plural(waiting, "waiting record"))
+	}
+	return nil
 }

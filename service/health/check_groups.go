@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/deploy"
@@ -137,6 +138,11 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 			partitions[tp] = samsa.GroupPartition{TopicPartition: tp, Committed: -1}
 		}
 	}
+	for _, id := range in.Unstarted {
+		if tp, ok := c.resolve(id); ok {
+			partitions[tp] = samsa.GroupPartition{TopicPartition: tp, Committed: -1}
+		}
+	}
 	committedAt := make(map[samsa.TopicPartition]time.Time)
 	for _, answer := range in.Commits {
 		tp, ok := c.resolve(answer.ID)
@@ -159,9 +165,12 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 			g.LastCommit = times.Later(g.LastCommit, committedAt[tp])
 		}
 	}
-	for _, tp := range slices.SortedFunc(maps.Keys(partitions), comparePartitions) {
-		g.Partitions = append(g.Partitions, c.withLag(ctx, partitions[tp]))
-		scheduled, _ := window.Scheduled(partitions[tp])
+	g.Partitions = slices.SortedFunc(maps.Values(partitions), func(a, b samsa.GroupPartition) int {
+		return comparePartitions(a.TopicPartition, b.TopicPartition)
+	})
+	forEachConcurrently(len(g.Partitions), func(i int) { g.Partitions[i] = c.withLag(ctx, g.Partitions[i], in.StartTime) })
+	for _, p := range g.Partitions {
+		scheduled, _ := window.Scheduled(p)
 		g.Scheduled += scheduled
 	}
 	backlogs := findBacklogs(g.GroupInfo, committedAt, c.Time)
@@ -227,15 +236,16 @@ func (c *collector) resolve(id partition.ID) (tp samsa.TopicPartition, ok bool) 
 
 // withLag returns gp with its End, Lag and Gap. Offsets without records, which compaction and
 // transactions leave behind, do not count at the start of the lag.
-func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.GroupPartition {
+func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition, startTime int64) samsa.GroupPartition {
 	if c.topic(gp.Topic).Restoring {
 		gp.End = -1
 		return gp
 	}
 	p := c.partition(gp.TopicPartition)
-	next := max(gp.Committed, p.Start, 0)
 	mayBeKafka := errors.Is(c.statusErrs[p.Leader], samsa.ErrUnsupported)
 	topic, _ := c.router.View.Topic(gp.Topic)
+	id := partition.ID{Topic: topic.ID, Partition: gp.Partition}
+	next := max(c.router.GroupPosition(ctx, id, gp.Committed, startTime), p.Start)
 	b := cluster.Backlog{
 		From: next, Stable: p.HighWatermark - p.Undecided, End: p.HighWatermark,
 		ExpectEmpty: topic.EverCompacted() || mayBeKafka && p.HighWatermark-next <= maxTransactionMarkerLag,
@@ -252,22 +262,33 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.
 // many as it takes to decide whether the group is stalled.
 func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
 	slices.SortStableFunc(backlogs, func(a, b backlog) int { return cmp.Compare(b.records, a.records) })
-	samples, foundStalled := make(map[bool]int), false
+	var largest, others []*backlog
+	samples := make(map[bool]int)
 	for i := range backlogs {
 		b := &backlogs[i]
 		progressing := c.isProgressing(*b)
-		if samples[progressing] >= ageSamplesPerGroup && (progressing || foundStalled) {
-			continue
-		}
 		samples[progressing]++
-		lags, err := handle.LagOf(ctx, c.client, samsa.GroupInfo{Partitions: []samsa.GroupPartition{b.GroupPartition}})
-		if err != nil {
-			return err
+		if samples[progressing] <= ageSamplesPerGroup {
+			largest = append(largest, b)
+		} else if !progressing {
+			others = append(others, b)
 		}
-		b.age = lags[0].Age
-		foundStalled = foundStalled || c.isStalled(*b)
 	}
-	return nil
+	sample := func(ctx context.Context, b *backlog) error {
+		lags, err := handle.LagOf(ctx, c.client, samsa.GroupInfo{Partitions: []samsa.GroupPartition{b.GroupPartition}})
+		if err == nil {
+			b.age = lags[0].Age
+		}
+		return err
+	}
+	err := parallel.Do(ctx, largest, sample)
+	for batch := range slices.Chunk(others, parallel.MaxRequests) {
+		if err != nil || slices.ContainsFunc(backlogs, c.isStalled) {
+			break
+		}
+		err = parallel.Do(ctx, batch, sample)
+	}
+	return err
 }
 
 // sumLags sets the group's lag and age, in total and by topic. It returns an error if the lag of a

@@ -33,9 +33,7 @@ func List(ctx context.Context, client *samsa.Client, group string, q Query) (Pag
 		return Page{}, wrapError(group, err)
 	}
 	g.listSources(ctx, sel)
-	for _, topic := range g.scheduledTopics(ctx) {
-		g.tolerate(g.listScheduled(ctx, topic, sel))
-	}
+	g.forEachScheduledTopic(ctx, func(topic string) error { return g.listScheduled(ctx, topic, sel) })
 	g.tolerate(g.listDead(ctx, sel))
 	if err := ctx.Err(); err != nil {
 		return Page{}, wrapError(group, g.explainReadTimeout(ctx, err))
@@ -50,13 +48,13 @@ func (g *groupView) listSources(ctx context.Context, sel *selection) {
 	if sel.State != Running { // an attempt includes the write of its dead letter
 		g.tolerate(g.resolveIntents(ctx))
 	}
-	for _, s := range g.sources {
+	g.forEachSource(func(s *source) {
 		if sel.Topic == "" || sel.Topic == s.Topic || s.isRequeue {
 			g.tolerate(g.listOpen(ctx, s, sel))
 			g.tolerate(g.listStored(ctx, s, sel))
 			g.tolerate(g.listUnread(ctx, s, sel))
 		}
-	}
+	})
 }
 
 // listOpen selects from the jobs outside the wait log, whose records it reads from their topic.
