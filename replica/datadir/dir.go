@@ -95,9 +95,10 @@ type Dir struct {
 	possiblyIncompleteLogs     []*log.Log // the logs of those possiblyIncompleteReplicas that could be opened
 
 	partitionsByDirName  map[string]partition.ID // the partition in each subdirectory, by name
-	persistedReplicaList map[string]partition.ID // the same mapping as stored in the replica list
+	persistedReplicaList replicaList             // the same mapping as stored in the replica list
 	reservedDirNames     map[partition.ID]string // the subdirectories of the replicas that are being created
-	replicaListDirty     bool                    // partitionsByDirName and persistedReplicaList may differ
+	changedDirNames      map[string]bool         // the names in which partitionsByDirName and persistedReplicaList may differ
+	ownersByFoldedName   map[string]partition.ID // see takenDirNames
 	replicaListComplete  bool                    // the replica list is known to be complete
 
 	markStaleCopyOnce sync.Once   // writes the old-copy marker
@@ -118,6 +119,7 @@ func Open(cfg Config) (*Dir, error) {
 		return nil, err
 	}
 	d := &Dir{cfg: cfg, unlock: unlock, partitionsByDirName: make(map[string]partition.ID), unusedReplicas: make(map[partition.ID]Found), replicasInUse: make(map[partition.ID]bool)}
+	d.changedDirNames = make(map[string]bool)
 	d.watermarks = make(map[partition.ID]*HighWatermarkCheckpoint)
 	if err := d.load(); err != nil {
 		return nil, errors.Join(err, d.CloseLogs(), unlock())
@@ -149,7 +151,9 @@ func (d *Dir) load() error {
 	if d.replicaListComplete, err = hasReplicaListCompleteMarker(fsys, path); err != nil {
 		return err
 	}
-	switch d.persistedReplicaList, err = readReplicaList(fsys, path); {
+	listed, err := readReplicaList(fsys, path)
+	d.persistedReplicaList = newReplicaList(listed)
+	switch {
 	case errors.Is(err, log.ErrCorrupt):
 		d.replicaListComplete = false
 		d.emitEvent(Event{Kind: ListUnreadable, Path: path, Err: err})
@@ -164,7 +168,7 @@ func (d *Dir) load() error {
 	if err := d.removeEarlierJournals(); err != nil {
 		return err
 	}
-	d.replicaListDirty = !maps.Equal(d.partitionsByDirName, d.persistedReplicaList)
+	d.findUnlistedChanges()
 	for _, id := range d.IDs() {
 		if f := d.unusedReplicas[id]; f.Suspect {
 			d.possiblyIncompleteReplicas = append(d.possiblyIncompleteReplicas, id)
@@ -259,7 +263,7 @@ func (d *Dir) scanAndOpenReplicas() error {
 			}
 			continue
 		}
-		owner, listed := d.persistedReplicaList[name]
+		owner, listed := d.persistedReplicaList.owner(name)
 		if errors.Is(err, fs.ErrPermission) && !listed && !isReplicaDirName(name) {
 			continue // it belongs to another program, like lost+found
 		}
@@ -327,8 +331,8 @@ func (d *Dir) clearDamageIfRepaired(f *Found) error {
 
 // markMissingReplicasDamaged marks the replicas that are listed but were not found as damaged.
 func (d *Dir) markMissingReplicasDamaged() {
-	for _, name := range slices.Sorted(maps.Keys(d.persistedReplicaList)) {
-		id := d.persistedReplicaList[name]
+	for _, r := range d.persistedReplicaList {
+		name, id := r.name, r.id
 		if _, ok := d.unusedReplicas[id]; ok {
 			continue
 		}

@@ -130,7 +130,7 @@ func TestReplicaListAndDamageFilesKeepTheirOnDiskFormat(t *testing.T) {
 		"rides-3":    {Topic: partition.UUID{0: 1, 15: 2}, Partition: 3},
 		"payments-0": {Topic: partition.UUID{0: 4}},
 	}
-	require.NoError(t, writeReplicaList(fsys, "data", replicas))
+	require.NoError(t, writeSmallFile(fsys, newReplicaList(replicas).encodeFile("data")))
 	require.Equal(t, readGolden(t, "copies-1"), fileHex(t, fsys, "data/copies"))
 	got, err := readReplicaList(fsys, "data")
 	require.NoError(t, err)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -36,17 +37,56 @@ const (
 	maxDirNameLen            = 1 << 10
 )
 
-func writeReplicaList(fsys log.FS, dir string, replicas map[string]partition.ID) error {
-	return writeSmallFile(fsys, encodeReplicaList(dir, replicas))
+// A replicaList is the content of the list file, sorted by name. It is immutable.
+type replicaList []listedReplica
+
+type listedReplica struct {
+	name string
+	id   partition.ID
 }
 
-func encodeReplicaList(dir string, replicas map[string]partition.ID) log.SmallFile {
-	w := wire.NewWriter(nil)
-	w.Count(len(replicas))
-	for _, name := range slices.Sorted(maps.Keys(replicas)) {
-		id := replicas[name]
-		id.Encode(w)
-		w.String(name)
+func newReplicaList(replicas map[string]partition.ID) replicaList {
+	return replicaList(nil).updated(replicas, slices.Collect(maps.Keys(replicas)))
+}
+
+func (l replicaList) search(name string) (int, bool) {
+	return slices.BinarySearchFunc(l, name, func(r listedReplica, name string) int { return strings.Compare(r.name, name) })
+}
+
+// owner returns the partition that is listed under a directory name.
+func (l replicaList) owner(name string) (partition.ID, bool) {
+	if i, ok := l.search(name); ok {
+		return l[i].id, true
+	}
+	return partition.ID{}, false
+}
+
+// updated returns a list in which the changed names are as in replicas. It copies the other entries
+// without examining them, and sorts changed in place.
+func (l replicaList) updated(replicas map[string]partition.ID, changed []string) replicaList {
+	slices.Sort(changed)
+	next := make(replicaList, 0, len(replicas))
+	for _, name := range changed {
+		i, listed := l.search(name)
+		next = append(next, l[:i]...)
+		if id, ok := replicas[name]; ok {
+			next = append(next, listedReplica{name, id})
+		}
+		if listed {
+			i++
+		}
+		l = l[i:]
+	}
+	return append(next, l...)
+}
+
+func (l replicaList) encodeFile(dir string) log.SmallFile {
+	const usualEntryBytes = 48
+	w := wire.NewWriter(make([]byte, 0, len(l)*usualEntryBytes))
+	w.Count(len(l))
+	for _, r := range l {
+		r.id.Encode(w)
+		w.String(r.name)
 	}
 	return log.SmallFile{Name: filepath.Join(dir, replicaListFile), Magic: replicaListMagic, Version: fileVersion, Payload: w.Bytes()}
 }
@@ -74,14 +114,30 @@ func hasReplicaListCompleteMarker(fsys log.FS, dir string) (bool, error) {
 
 // List durably writes the replica list. It does nothing if the list is unchanged.
 func (d *Dir) List() error {
-	if !d.replicaListDirty {
+	if len(d.changedDirNames) == 0 {
 		return nil
 	}
-	if err := writeReplicaList(d.cfg.FS, d.cfg.Path, d.partitionsByDirName); err != nil {
+	next := d.persistedReplicaList.updated(d.partitionsByDirName, slices.Collect(maps.Keys(d.changedDirNames)))
+	if err := writeSmallFile(d.cfg.FS, next.encodeFile(d.cfg.Path)); err != nil {
 		return err
 	}
-	d.persistedReplicaList, d.replicaListDirty = maps.Clone(d.partitionsByDirName), false
+	d.persistedReplicaList = next
+	d.changedDirNames = make(map[string]bool)
 	return nil
+}
+
+// findUnlistedChanges compares the directories that Open has found with the replica list.
+func (d *Dir) findUnlistedChanges() {
+	for name, id := range d.partitionsByDirName {
+		if owner, listed := d.persistedReplicaList.owner(name); !listed || owner != id {
+			d.changedDirNames[name] = true
+		}
+	}
+	for _, r := range d.persistedReplicaList {
+		if _, found := d.partitionsByDirName[r.name]; !found {
+			d.changedDirNames[r.name] = true
+		}
+	}
 }
 
 // Complete marks the replica list as complete if it includes all of assigned, the partitions that
@@ -91,8 +147,8 @@ func (d *Dir) Complete(assigned []partition.ID) error {
 		return nil
 	}
 	listed := make(map[partition.ID]bool, len(d.persistedReplicaList))
-	for _, id := range d.persistedReplicaList {
-		listed[id] = true
+	for _, r := range d.persistedReplicaList {
+		listed[r.id] = true
 	}
 	if slices.ContainsFunc(assigned, func(id partition.ID) bool { return !listed[id] }) {
 		return nil

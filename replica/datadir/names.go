@@ -48,17 +48,38 @@ func (d *Dir) reserveDirNames(wanted ...Label) {
 	if d.reservedDirNames == nil {
 		d.reservedDirNames = make(map[partition.ID]string)
 	}
-	owners := make(map[string]partition.ID, len(d.partitionsByDirName)+len(wanted))
-	for name, id := range d.partitionsByDirName {
-		owners[strings.ToLower(name)] = id
-	}
-	for id, name := range d.reservedDirNames {
-		owners[strings.ToLower(name)] = id
-	}
+	owners := d.takenDirNames()
 	for _, l := range wanted {
 		if _, reserved := d.reservedDirNames[l.ID]; !reserved {
 			name := replicaDirName(l.Topic.Name, l.ID, owners)
 			d.reservedDirNames[l.ID], owners[strings.ToLower(name)] = name, l.ID
 		}
 	}
+}
+
+// takenDirNames returns the owners of the existing and reserved names, by name in lower case. The map
+// is kept between calls and has no other keys, so it is complete if it has as many as there are names.
+// It is rebuilt after Open, and while two existing names differ only in case.
+func (d *Dir) takenDirNames() map[string]partition.ID {
+	names := len(d.partitionsByDirName) + len(d.reservedDirNames)
+	if d.ownersByFoldedName != nil && len(d.ownersByFoldedName) == names {
+		return d.ownersByFoldedName
+	}
+	d.ownersByFoldedName = make(map[string]partition.ID, names)
+	for name, id := range d.partitionsByDirName {
+		d.ownersByFoldedName[strings.ToLower(name)] = id
+	}
+	for id, name := range d.reservedDirNames {
+		d.ownersByFoldedName[strings.ToLower(name)] = id
+	}
+	return d.ownersByFoldedName
+}
+
+// releaseDirName forgets the directory of a replica that has been removed.
+func (d *Dir) releaseDirName(id partition.ID, name string) {
+	delete(d.ownersByFoldedName, strings.ToLower(name))
+	delete(d.ownersByFoldedName, strings.ToLower(d.reservedDirNames[id]))
+	delete(d.partitionsByDirName, name)
+	delete(d.reservedDirNames, id)
+	d.changedDirNames[name] = true
 }

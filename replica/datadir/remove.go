@@ -64,9 +64,7 @@ func (d *Dir) Remove(unwanted []Unwanted) []error {
 			continue
 		}
 		journal.LogRemoved(d.journal, u.Path)
-		delete(d.partitionsByDirName, filepath.Base(u.Path))
-		delete(d.reservedDirNames, u.ID)
-		d.replicaListDirty = true
+		d.releaseDirName(u.ID, filepath.Base(u.Path))
 		d.emitEvent(Event{Kind: Removed, ID: u.ID, Path: u.Path})
 	}
 	return errs

@@ -45,7 +45,8 @@ func (d *Dir) Make(wanted []Label) []error {
 	for i, f := range made {
 		if errs[i] == nil {
 			delete(d.reservedDirNames, f.ID)
-			d.partitionsByDirName[filepath.Base(f.Path)], d.replicaListDirty = f.ID, true
+			d.partitionsByDirName[filepath.Base(f.Path)] = f.ID
+			d.changedDirNames[filepath.Base(f.Path)] = true
 			d.emitEvent(Event{Kind: Opened, ID: f.ID, Path: f.Path, Log: f.Log, Recovery: recoveries[i]})
 			d.putUnusedReplica(f)
 		}

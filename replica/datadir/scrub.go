@@ -15,7 +15,7 @@ func (d *Dir) VisitFiles(visit log.FileVisitor) {
 	// A new file would mean that another broker has opened the directory; see StartCountPath.
 	visit(count.Name, func() error { return count.Verify(fsys) }, func() error { return count.Overwrite(fsys) })
 	if len(d.persistedReplicaList) > 0 {
-		d.visitFile(visit, encodeReplicaList(dir, d.persistedReplicaList))
+		d.visitFile(visit, d.persistedReplicaList.encodeFile(dir))
 	}
 	if d.replicaListComplete {
 		d.visitFile(visit, log.SmallFile{Name: filepath.Join(dir, replicaListCompleteFile), Magic: replicaListCompleteMagic, Version: fileVersion})

@@ -29,7 +29,8 @@ func (d *Dir) syncIfNeeded(f *Found) error {
 			_ = file.Close() // nothing was written
 		}
 	}
-	if !marked && d.persistedReplicaList[filepath.Base(f.Path)] == f.ID && f.Damage == nil && !f.Behind {
+	owner, _ := d.persistedReplicaList.owner(filepath.Base(f.Path))
+	if !marked && owner == f.ID && f.Damage == nil && !f.Behind {
 		return nil
 	}
 	err := log.SyncDir(fsys, f.Path)
