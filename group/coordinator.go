@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/times"
@@ -337,19 +338,26 @@ func (c *Coordinator) updateTopicMetadata() {
 	if latest == nil {
 		latest = c.topics
 	}
-	names := c.Names(nil)
-	var topics []Topic
+	summary := c.cachedMemberSummary()
+	if summary.coversStoredTopics && (c.latestTopics == nil || slices.Equal(latest, c.topics)) {
+		return
+	}
+	summary.coversStoredTopics = true
+	findSubscribed := sequentialSearch(summary.topics, strings.Compare)
+	findStored := sequentialSearch(c.topics, compareTopicName)
+	topics := slices.Grow([]Topic(nil), len(latest))
 	for _, t := range latest {
-		if _, subscribed := slices.BinarySearch(names, t.Name); !subscribed {
+		if _, ok := findSubscribed(t.Name); !ok {
 			continue
 		}
-		for _, stored := range c.topics {
-			if stored.ID == t.ID {
-				// Partition counts never shrink, so a lower count means stale metadata.
-				t.Partitions = max(t.Partitions, stored.Partitions)
-			}
+		if old, ok := findStored(t.Name); ok && old.ID == t.ID {
+			// Partition counts never shrink, so a lower count means stale metadata.
+			t.Partitions = max(t.Partitions, old.Partitions)
 		}
 		topics = append(topics, t)
+	}
+	if len(topics) == 0 {
+		topics = nil
 	}
 	if topics = c.limitTopicGrowth(topics); !slices.Equal(topics, c.topics) {
 		c.writeRecord(TopicsRecord{Topics: topics})

@@ -313,5 +313,5 @@ func partitionIDs(assigned []AssignedPartition) []partition.ID {
 	for _, g := range assigned {
 		set = append(set, g.ID)
 	}
-	return sortedPartitionSet(set)
+	return sortIntoSet(set)
 }

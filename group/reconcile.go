@@ -36,8 +36,9 @@ func (c *Coordinator) reconcileMember(m *member) (freed bool) {
 func (c *Coordinator) advanceMemberAssignment(m *member, provisional MemberEpoch) (freed bool) {
 	next := CurrentRecord{Member: m.record.Member, Epoch: provisional, Previous: m.currentAssignment.Previous}
 	var revoke []AssignedPartition
+	inTarget := partitionSearch(m.targetAssignment)
 	for _, g := range m.currentAssignment.Assigned {
-		if containsPartition(m.targetAssignment, g.ID) {
+		if inTarget(g.ID) {
 			next.Assigned = append(next.Assigned, g)
 		} else {
 			revoke = append(revoke, g)

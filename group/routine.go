@@ -70,6 +70,8 @@ func (c *Coordinator) routineTickDeadline(in Input) time.Time {
 type memberSummary struct {
 	topics []string // the sorted union of the subscriptions
 	weight int64
+
+	coversStoredTopics bool // the unsubscribed topics have been removed from Coordinator.topics
 }
 
 func (c *Coordinator) cachedMemberSummary() *memberSummary {

@@ -1,7 +1,6 @@
 package offsets
 
 import (
-	"bytes"
 	"cmp"
 
 	"github.com/samsalog/samsa/log"
@@ -38,9 +37,7 @@ const MaxMetadata = 4096
 
 // CompareID orders partitions by topic ID, then by partition number. This package and package group
 // use that order for all partition lists in records, messages and outputs.
-func CompareID(a, b partition.ID) int {
-	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
-}
+func CompareID(a, b partition.ID) int { return a.Compare(b) }
 
 func compareKey(a, b Key) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), CompareID(a.Partition, b.Partition))

@@ -68,7 +68,10 @@ type ID struct {
 // Compare orders IDs by topic, then by partition. It returns a negative number, zero or a positive
 // number if id is less than, equal to or greater than other.
 func (id ID) Compare(other ID) int {
-	return cmp.Or(bytes.Compare(id.Topic[:], other.Topic[:]), cmp.Compare(id.Partition, other.Partition))
+	if id.Topic == other.Topic {
+		return cmp.Compare(id.Partition, other.Partition)
+	}
+	return bytes.Compare(id.Topic[:], other.Topic[:])
 }
 
 func (id ID) String() string { return fmt.Sprintf("%s/%d", id.Topic, id.Partition) }

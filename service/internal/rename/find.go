@@ -36,6 +36,7 @@ func StatusOf(ctx context.Context, client *samsa.Client, group string) (s Status
 	}
 	s.Members = len(info.Members)
 	synced := false
+	isSource := make(map[string]bool)
 	for _, c := range info.Commits {
 		t, known := router.View.TopicByID(c.ID.Topic)
 		if !known && !synced { // it is too new for the view, or deleted
@@ -52,7 +53,8 @@ func StatusOf(ctx context.Context, client *samsa.Client, group string) (s Status
 		case owner == group && role.OfHandlers():
 			_, isMark := ParseMark(c.Commit.Metadata)
 			s.Pending = s.Pending || isMark
-		case known && !slices.Contains(s.Sources, t.Config.Name):
+		case known && !isSource[t.Config.Name]:
+			isSource[t.Config.Name] = true
 			s.Sources = append(s.Sources, t.Config.Name)
 		}
 	}
