@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/samsalog/samsa/partition"
 )
@@ -44,13 +45,12 @@ func runAssignor(a Assignor, members []Subscriber, topics []Topic) (targets [][]
 	if len(targets) != len(members) {
 		return nil, errors.New("the result does not fit the members and topics")
 	}
-	byID := topicsByID(topics)
-	assigned := map[partition.ID]bool{}
+	index := newSubscriptionIndex(members, topics)
+	assigned := make(map[partition.ID]bool, len(topics))
 	for i, ids := range targets {
 		for _, id := range ids {
-			t, exists := byID[id.Topic]
-			if !exists || !partitionExists(id, t) || assigned[id] || !subscribesToTopic(members[i], t) {
-				return nil, fmt.Errorf("partition %d of topic %q went to member %s, which cannot have it", id.Partition, t.Name, members[i].Member)
+			if !index.mayHave(i, id) || assigned[id] {
+				return nil, fmt.Errorf("partition %d of topic %q went to member %s, which cannot have it", id.Partition, index.nameOf(id.Topic), members[i].Member)
 			}
 			assigned[id] = true
 		}
@@ -62,15 +62,49 @@ func runAssignor(a Assignor, members []Subscriber, topics []Topic) (targets [][]
 // previousTargetAssignments returns each member's previous target, without the partitions that no
 // longer exist or are no longer subscribed to. It is the fallback when an assignor fails.
 func previousTargetAssignments(members []Subscriber, topics []Topic) [][]partition.ID {
-	byID := topicsByID(topics)
+	index := newSubscriptionIndex(members, topics)
 	targets := make([][]partition.ID, len(members))
 	for i, m := range members {
-		targets[i] = filterPartitions(m.Target, func(id partition.ID) bool {
-			t, exists := byID[id.Topic]
-			return exists && partitionExists(id, t) && subscribesToTopic(m, t)
-		})
+		targets[i] = filterPartitions(m.Target, func(id partition.ID) bool { return index.mayHave(i, id) })
 	}
 	return targets
+}
+
+// A subscriptionIndex says which member may have which partition, without comparing topic names.
+type subscriptionIndex struct {
+	topics     []Topic
+	topicIndex map[partition.UUID]int
+	subscribes [][]bool // by member and topic
+}
+
+func newSubscriptionIndex(members []Subscriber, topics []Topic) subscriptionIndex {
+	x := subscriptionIndex{topics: topics, topicIndex: make(map[partition.UUID]int, len(topics))}
+	for t := range topics {
+		x.topicIndex[topics[t].ID] = t
+	}
+	for _, m := range members {
+		find := sequentialSearch(m.Topics, strings.Compare)
+		subscribes := make([]bool, len(topics))
+		for t := range topics {
+			_, subscribes[t] = find(topics[t].Name)
+		}
+		x.subscribes = append(x.subscribes, subscribes)
+	}
+	return x
+}
+
+// mayHave reports whether a partition exists, and member m subscribes to its topic.
+func (x *subscriptionIndex) mayHave(m int, id partition.ID) bool {
+	t, exists := x.topicIndex[id.Topic]
+	return exists && x.subscribes[m][t] && partitionExists(id, x.topics[t])
+}
+
+// nameOf returns the name of a topic, or "" if it does not exist.
+func (x *subscriptionIndex) nameOf(topic partition.UUID) string {
+	if t, exists := x.topicIndex[topic]; exists {
+		return x.topics[t].Name
+	}
+	return ""
 }
 
 func topicsByID(topics []Topic) map[partition.UUID]Topic {

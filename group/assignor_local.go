@@ -25,12 +25,13 @@ func (a localUniform) Assign(members []Subscriber, topics []Topic) [][]partition
 	for m := range members {
 		homes[m] = a.homes[members[m].Member]
 	}
-	leaders := make(map[partition.UUID][]partition.BrokerID, len(topics))
-	for _, t := range topics {
-		leaders[t.ID] = a.preferredLeaders(t.Name)
-	}
+	leaders := make(map[partition.UUID][]partition.BrokerID) // only for the topics that need a decision
 	b.isLocal = func(m int, id partition.ID) bool {
-		byPartition := leaders[id.Topic] // shorter than the topic if that has just been deleted
+		byPartition, ok := leaders[id.Topic] // shorter than the topic if that has just been deleted
+		if !ok {
+			byPartition = a.preferredLeaders(b.nameOf(id.Topic))
+			leaders[id.Topic] = byPartition
+		}
 		return int(id.Partition) < len(byPartition) && byPartition[id.Partition] == homes[m]
 	}
 	return b.balance()

@@ -27,7 +27,7 @@ func (b *uniformBalancer) balance() [][]partition.ID {
 	for b.improveBalanceOnce() {
 	}
 	for i := range b.partitionsByMember {
-		b.partitionsByMember[i] = sortedPartitionSet(b.partitionsByMember[i])
+		b.partitionsByMember[i] = sortIntoSet(b.partitionsByMember[i])
 	}
 	return b.partitionsByMember
 }
@@ -35,9 +35,8 @@ func (b *uniformBalancer) balance() [][]partition.ID {
 // A uniformBalancer holds an assignment while Uniform computes it. Members and topics are
 // identified by index.
 type uniformBalancer struct {
+	subscriptionIndex
 	members                []Subscriber
-	topics                 []Topic
-	topicIndex             map[partition.UUID]int
 	topicsByMember         [][]int          // subscribed topics of each member
 	membersByTopic         [][]int          // subscribers of each topic
 	partitionsByMember     [][]partition.ID // partitions of each member
@@ -49,14 +48,13 @@ type uniformBalancer struct {
 
 func newUniformBalancer(members []Subscriber, topics []Topic) *uniformBalancer {
 	b := &uniformBalancer{
-		members: members, topics: topics, topicIndex: map[partition.UUID]int{},
+		subscriptionIndex: newSubscriptionIndex(members, topics), members: members,
 		topicsByMember: make([][]int, len(members)), membersByTopic: make([][]int, len(topics)),
 		partitionsByMember: make([][]partition.ID, len(members)), countsByMemberAndTopic: make([][]int, len(members)),
 	}
-	for t, topic := range topics {
-		b.topicIndex[topic.ID] = t
+	for t := range topics {
 		for m := range members {
-			if subscribesToTopic(members[m], topic) {
+			if b.subscribes[m][t] {
 				b.topicsByMember[m] = append(b.topicsByMember[m], t)
 				b.membersByTopic[t] = append(b.membersByTopic[t], m)
 			}
@@ -76,11 +74,10 @@ func (b *uniformBalancer) addPartition(m int, id partition.ID) {
 // retainPreviousPartitions lets each member keep its previous partitions, and returns the
 // unassigned partitions.
 func (b *uniformBalancer) retainPreviousPartitions() []partition.ID {
-	taken := map[partition.ID]bool{}
+	taken := make(map[partition.ID]bool, len(b.topics))
 	for m := range b.members {
 		for _, id := range b.members[m].Target {
-			t, exists := b.topicIndex[id.Topic]
-			if exists && partitionExists(id, b.topics[t]) && subscribesToTopic(b.members[m], b.topics[t]) && !taken[id] {
+			if b.mayHave(m, id) && !taken[id] {
 				taken[id] = true
 				b.addPartition(m, id)
 			}

@@ -189,7 +189,8 @@ type Coordinator struct {
 	tickDeadline time.Time // the latest Output.Wake
 
 	brokers        []partition.Broker // from the latest Changed input, like deletedTopics; read-only
-	deletedTopics  []partition.UUID
+	deletedTopics  []partition.UUID   // sorted
+	metadata       metadataProgress   // belongs to the Service
 	revocationWait revocationWait
 
 	classic             classic.Group // has members only in classic mode
@@ -242,7 +243,7 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		in(c.shareGroup())
 	case Changed:
 		c.latestTopics = in.Topics
-		c.deletedTopics = in.Deleted
+		c.deletedTopics = slices.SortedFunc(slices.Values(in.Deleted), compareTopicIDs)
 		c.restartRetentionAfterPause()
 		c.removeMembersOfExitedProcesses(in.Brokers)
 	case Forget:
@@ -284,7 +285,14 @@ func (c *Coordinator) reconcileGroup() {
 
 // Names returns the sorted union of the group's subscribed topics and added.
 func (c *Coordinator) Names(added []string) []string {
-	names := append(slices.Clone(added), c.cachedMemberSummary().topics...)
+	names := slices.Clone(added)
+	slices.Sort(names)
+	findAdded := sequentialSearch(names, strings.Compare)
+	for _, name := range c.cachedMemberSummary().topics {
+		if _, ok := findAdded(name); !ok {
+			names = append(names, name)
+		}
+	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -345,7 +353,7 @@ func (c *Coordinator) updateTopicMetadata() {
 	summary.coversStoredTopics = true
 	findSubscribed := sequentialSearch(summary.topics, strings.Compare)
 	findStored := sequentialSearch(c.topics, compareTopicName)
-	topics := slices.Grow([]Topic(nil), len(latest))
+	topics := make([]Topic, 0, len(latest))
 	for _, t := range latest {
 		if _, ok := findSubscribed(t.Name); !ok {
 			continue
@@ -356,10 +364,11 @@ func (c *Coordinator) updateTopicMetadata() {
 		}
 		topics = append(topics, t)
 	}
+	topics = c.limitTopicGrowth(topics)
 	if len(topics) == 0 {
-		topics = nil
+		topics = nil // as after a load
 	}
-	if topics = c.limitTopicGrowth(topics); !slices.Equal(topics, c.topics) {
+	if !slices.Equal(topics, c.topics) {
 		c.writeRecord(TopicsRecord{Topics: topics})
 		c.needsRebalance = true
 	}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -81,7 +82,7 @@ func (c *Coordinator) commitExpiry(k offsets.Key, commit offsets.Commit) time.Ti
 			at = own
 		}
 	}
-	if slices.Contains(c.deletedTopics, k.Partition.Topic) {
+	if c.isDeletedTopic(k.Partition.Topic) {
 		at = times.Earlier(at, storedtime.Deadline(c.now, commit.Timestamp, offsets.DeletedTopicRetention))
 	}
 	return at
@@ -138,3 +139,10 @@ func (c *Coordinator) deleteGroupIfUnused() {
 		c.writeRecord(GroupRecord{Gone: true})
 	}
 }
+
+func (c *Coordinator) isDeletedTopic(id partition.UUID) bool {
+	_, found := slices.BinarySearchFunc(c.deletedTopics, id, compareTopicIDs)
+	return found
+}
+
+func compareTopicIDs(a, b partition.UUID) int { return bytes.Compare(a[:], b[:]) }

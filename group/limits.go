@@ -145,15 +145,14 @@ func (c *Coordinator) limitTopicGrowth(latest []Topic) (admitted []Topic) {
 	if slices.Equal(latest, c.topics) || c.inClassicMode() || slices.ContainsFunc(c.memberIDs, isHost) {
 		return latest
 	}
-	stored := make(map[string]int, len(c.topics))
-	for _, t := range c.topics {
-		stored[t.Name] = t.Partitions
-	}
+	findStored := sequentialSearch(c.topics, compareTopicName)
+	admitted = slices.Grow(admitted, len(latest))
 	c.usage.account.Set(c.currentUsage()) // a join has reserved its topics already
 	for _, t := range latest {
-		growth := partitionsWeight(t.Partitions) - partitionsWeight(stored[t.Name])
+		stored, _ := findStored(t.Name)
+		growth := partitionsWeight(t.Partitions) - partitionsWeight(stored.Partitions)
 		if c.usage.account.Reserve(limits.Amounts{limits.Members: growth}, limits.Established) != partition.OK {
-			if t.Partitions = stored[t.Name]; t.Partitions == 0 {
+			if t.Partitions = stored.Partitions; t.Partitions == 0 {
 				continue
 			}
 		}

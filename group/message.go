@@ -420,7 +420,11 @@ func DecodeListResponse(b []byte) (ListResponse, error) {
 	return m, r.Rest(nil)
 }
 
+// usualNameBytes estimates an encoded topic name, so that a long list is not copied as it grows.
+const usualNameBytes = 24
+
 func encodeStrings(w *wire.Writer, all []string) {
+	w.Grow(len(all) * usualNameBytes)
 	w.Count(len(all))
 	for _, s := range all {
 		w.String(s)

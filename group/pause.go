@@ -18,8 +18,12 @@ func (s *Service) refreshPause(c *Coordinator, in Input) {
 			return
 		}
 	}
+	c.pause.active = s.isPaused(c.group)
+}
+
+func (s *Service) isPaused(group string) bool {
 	meta, ok := s.meta.(optional.PauseMetadata)
-	c.pause.active = ok && meta.IsPaused(c.group)
+	return ok && meta.IsPaused(group)
 }
 
 // restartRetentionAfterPause gives an empty group that has just been resumed its whole retention again.

@@ -115,6 +115,7 @@ func (rec TopicsRecord) envelope() recordEnvelope {
 }
 
 func (rec TopicsRecord) encodeFields(w *wire.Writer) {
+	w.Grow(len(rec.Topics) * (usualNameBytes + 16 + 4))
 	w.Count(len(rec.Topics))
 	for _, t := range rec.Topics {
 		w.String(t.Name)
@@ -237,6 +238,7 @@ func decodeCurrentRecord(r *wire.Reader, member string) CurrentRecord {
 }
 
 func encodeAssignedPartitions(w *wire.Writer, all []AssignedPartition) {
+	w.Grow(len(all) * (16 + 4 + 4))
 	w.Count(len(all))
 	for _, g := range all {
 		g.ID.Encode(w)

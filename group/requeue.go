@@ -20,7 +20,8 @@ func IsRequeueTopic(group, topic string) bool {
 // assignGroupPartitions is like runAssignor, but balances the group's requeue topics separately.
 // They are nearly always empty, so they must not count towards a member's load.
 func assignGroupPartitions(group string, a Assignor, members []Subscriber, all []Topic) ([][]partition.ID, error) {
-	var regular, requeue []Topic
+	regular := make([]Topic, 0, len(all))
+	var requeue []Topic
 	var states []stateTopics
 	for _, t := range all {
 		if input, ok := stateInput(group, t, all); ok {
@@ -51,7 +52,7 @@ func assignGroupPartitions(group string, a Assignor, members []Subscriber, all [
 		s.assignForwardTopic(members, targets)
 	}
 	for i, ids := range (Uniform{}).Assign(members, requeue) {
-		targets[i] = sortedPartitionSet(slices.Concat(targets[i], ids))
+		targets[i] = sortIntoSet(slices.Concat(targets[i], ids))
 	}
 	return targets, nil
 }

@@ -80,6 +80,11 @@ type coordinatorTerm struct {
 	meter        *limits.Meter  // nil without limits
 	nextReclaim  time.Time      // see reclaimUnusedGroups
 
+	// The state as of the latest refreshMetadata.
+	metadataOffset log.Offset
+	brokers        []partition.Broker
+	hasNewGroups   bool // a group has been added since
+
 	mu                 sync.Mutex
 	committedEndOffset log.Offset // guarded by mu; all records below it are known to be committed
 }
@@ -227,7 +232,9 @@ func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatRe
 		callToken = token
 		s.reclaimUnusedGroups(t, time.Now(), r.Group)
 		if c := t.coordinator(s.cfg.Config, r.Group, r.Epoch == Join); c != nil {
-			s.stepCoordinator(t, r.Group, c, Heartbeat{Token: token, Request: r, Topics: s.lookupTopics(c.Names(r.Topics))})
+			s.stepWithTopics(t, c, r.Topics, func(topics []Topic) Input {
+				return Heartbeat{Token: token, Request: r, Topics: topics}
+			})
 			s.parkHeartbeat(ctx, t, c, &r, token)
 			return
 		}
@@ -250,7 +257,7 @@ func (s *Service) Classic(ctx context.Context, r classic.Request) classic.Respon
 		s.reclaimUnusedGroups(t, time.Now(), r.Group)
 		c, in := t.coordinator(s.cfg.Config, r.Group, true), classicInput{token: token, request: r}
 		if r.Op == classic.Join {
-			in.topics = s.lookupTopics(c.Names(r.Member.Subscription.Topics))
+			in.topics = s.lookupTopics(c.Names(r.Member.Subscription.Topics), nil)
 		}
 		s.stepCoordinator(t, r.Group, c, in)
 	})
@@ -429,19 +436,6 @@ func (s *Service) beginTerm(t *coordinatorTerm) {
 	s.stepAllCoordinators(t, func(*Coordinator) Input { return Loaded{} })
 	t.transactions.Start(time.Now())
 	s.refreshMetadata(t)
-}
-
-// refreshMetadata passes the current metadata to all coordinators.
-func (s *Service) refreshMetadata(t *coordinatorTerm) {
-	brokers := s.meta.Brokers()
-	t.transactions.BrokersChanged(time.Now(), brokers)
-	s.stepAllCoordinators(t, func(c *Coordinator) Input {
-		deleted := slices.DeleteFunc(c.Committed(), func(topic partition.UUID) bool {
-			_, ok := s.meta.CreatedAt(partition.ID{Topic: topic})
-			return ok
-		})
-		return Changed{Topics: s.lookupTopics(c.Names(nil)), Brokers: brokers, Deleted: deleted}
-	})
 }
 
 // stepCoordinator passes one input to a coordinator and performs the resulting actions.

@@ -78,18 +78,6 @@ func (s *Service) forgetHeartbeat(group string, token uint64) {
 	}
 }
 
-// lookupTopics returns the metadata of the named topics, and skips those that do not exist or are
-// being restored.
-func (s *Service) lookupTopics(names []string) []Topic {
-	topics := make([]Topic, 0, len(names))
-	for _, name := range names {
-		if id, n, ok := s.meta.Topic(name); ok && s.isAssignable(id) {
-			topics = append(topics, Topic{Name: name, ID: id, Partitions: n})
-		}
-	}
-	return topics
-}
-
 // logMembersBlockingRebalance logs the members that are holding up a group's rebalance.
 func (s *Service) logMembersBlockingRebalance(group string, waiting []Waiting) {
 	if len(waiting) == 0 {
@@ -111,6 +99,7 @@ func (t *coordinatorTerm) coordinator(cfg Config, name string, create bool) *Coo
 		c = NewCoordinator(name, cfg)
 		c.usage.account = t.meter.NewAccount()
 		t.groups[name] = c
+		t.hasNewGroups = true
 	}
 	return c
 }

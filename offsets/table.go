@@ -79,8 +79,8 @@ const DeletedTopicRetention = 7 * 24 * time.Hour
 // time among the remaining commits, or zero if none will expire. The expiry function returns a
 // commit's expiry time, or zero if the commit never expires.
 func (t *Table) Expired(now time.Time, expiry func(Key, Commit) time.Time) (due []Key, next time.Time) {
-	for _, k := range t.Keys() {
-		at := expiry(k, t.commits[k])
+	for k, commit := range t.commits {
+		at := expiry(k, commit)
 		switch {
 		case at.IsZero():
 		case !now.Before(at):
@@ -89,5 +89,6 @@ func (t *Table) Expired(now time.Time, expiry func(Key, Commit) time.Time) (due 
 			next = at
 		}
 	}
+	slices.SortFunc(due, compareKey)
 	return due, next
 }

@@ -296,7 +296,10 @@ func DecodeID(r *wire.Reader) ID {
 }
 
 // EncodeIDs appends a list of ids to a message.
-func EncodeIDs(w *wire.Writer, ids []ID) { encodeList(w, ids, ID.Encode) }
+func EncodeIDs(w *wire.Writer, ids []ID) {
+	w.Grow(len(ids) * (16 + 4))
+	encodeList(w, ids, ID.Encode)
+}
 
 // DecodeIDs reads a list of at most limit IDs from r.
 func DecodeIDs(r *wire.Reader, limit int) []ID {

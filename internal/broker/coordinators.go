@@ -31,6 +31,7 @@ type MetadataSource interface {
 	InTouch() bool
 	WhileIdle() context.Context
 	Changed() (log.Offset, <-chan struct{})
+	optional.TopicHistory
 }
 
 // Coordinators manages the group coordinators of one broker: one [group.Service] for each partition
@@ -254,6 +255,7 @@ type groupMetadata struct {
 var (
 	_ optional.RestoreMetadata   = groupMetadata{}
 	_ optional.IdleMetadata      = groupMetadata{}
+	_ optional.TopicHistory      = groupMetadata{}
 	_ optional.PauseMetadata     = groupMetadata{}
 	_ optional.PlacementMetadata = groupMetadata{}
 )

@@ -99,6 +99,20 @@ type PauseMetadata interface {
 	IsPaused(group string) bool
 }
 
+// A TopicHistory is a group.Metadata that knows which topics have changed recently.
+type TopicHistory interface {
+	// TopicChanges returns the changes since an earlier [TopicChanges.Offset].
+	TopicChanges(after log.Offset) TopicChanges
+}
+
+// TopicChanges lists the topics that were created, enlarged, reconfigured or restored. A change of
+// a partition's leader or replicas does not count.
+type TopicChanges struct {
+	Offset   log.Offset                // of the current metadata
+	Complete bool                      // false if the history is too short, or a topic was deleted
+	Names    map[partition.UUID]string // by topic ID; valid if Complete
+}
+
 // A DeletionChecker is a backup.Store that may keep deleted objects, as a versioned bucket does.
 type DeletionChecker interface {
 	// CheckDeletion fails if the store knows that it keeps them.

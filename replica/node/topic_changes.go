@@ -1,0 +1,13 @@
+package node
+
+import (
+	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/log"
+)
+
+// TopicChanges returns the topics that have changed since the metadata had the given offset.
+func (p *metadataCache) TopicChanges(after log.Offset) optional.TopicChanges {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.history.TopicChanges(p.table, after)
+}
