@@ -90,6 +90,7 @@ type Controller struct {
 	survivingLeaders  map[partition.BrokerID]bool        // leaders whose outages the next entry ends
 	balancer          leaderBalancer
 	failures          jointFailures
+	totals            *clusterTotals // nil if they must be computed again
 
 	deletionsToConfirm map[partition.BrokerID]partition.ConfirmDeletions // for the next entry
 
@@ -154,6 +155,7 @@ func (c *Controller) resetTermState() {
 	c.surveyUntil = time.Time{}
 	c.balancer = newLeaderBalancer()
 	c.failures = newJointFailures()
+	c.totals = nil
 	c.appliedOffsets = make(map[partition.BrokerID]log.Offset)
 	c.controlledShutdowns = make(map[partition.BrokerID]shutdownProgress)
 	c.supportedMetadataLevels, c.commonMetadataLevel, c.raiseMetadataLevelAt = make(map[partition.BrokerID]supportedMetadataLevel), 1, time.Time{}
@@ -264,6 +266,7 @@ func (c *Controller) handleAppliedEntry(now time.Time, in Applied, out *Output) 
 	if !c.leading {
 		return
 	}
+	c.updateTotals(in)
 	for _, id := range in.Changes.Brokers {
 		c.updateBrokerSession(now, id)
 		c.markPartitionsDirty(c.table.PartitionsOf(id)...)

@@ -14,7 +14,8 @@ const assumedPartitionLimit = 1000
 func (p *metadataPlan) reserveLoad(topic string, growth limits.Load) (ok bool, reason string) {
 	c := p.controller
 	if p.load == nil {
-		p.load = new(limits.LoadOf(c.table.Topics()...))
+		p.load = new(limits.Load)
+		p.load.Add(c.currentTotals().load)
 	}
 	for _, b := range c.table.Brokers() {
 		switch limit, reported := c.partitionLimits[b.ID]; {

@@ -206,9 +206,5 @@ func (p *metadataPlan) activeBrokers(brokers []partition.Broker) []partition.Bro
 // placementStartIndex returns roughly the number of partitions in the cluster. Placement starts
 // from this number so that small topics do not all begin on the same broker.
 func (p *metadataPlan) placementStartIndex() int {
-	n := len(p.createdTopicNames)
-	for _, topic := range p.controller.table.Topics() {
-		n += len(topic.Partitions)
-	}
-	return n
+	return len(p.createdTopicNames) + p.controller.currentTotals().partitions
 }

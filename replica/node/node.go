@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -106,8 +105,9 @@ type Node struct {
 	closeOnce sync.Once
 	closeErr  error // the result of Close
 
-	replicas   map[partition.ID]*Replica // guarded by metadataCache.mu
-	isrTracker *insync.Tracker           // guarded by metadataCache.mu
+	replicas       map[partition.ID]*Replica // guarded by metadataCache.mu
+	sortedReplicas []*Replica                // the values of replicas, by ID
+	isrTracker     *insync.Tracker           // guarded by metadataCache.mu
 
 	topicsWarnedOfUpgrade map[partition.UUID]bool // by topic; used only by runRoleUpdateLoop
 	logsWithBufferSpace   int                     // used only by runJournalLoop
@@ -323,9 +323,20 @@ func (n *Node) viewPartition(id partition.ID) partitionView {
 func (n *Node) allReplicas() []*Replica {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	all := slices.AppendSeq(make([]*Replica, 0, len(n.replicas)), maps.Values(n.replicas))
-	slices.SortFunc(all, func(a, b *Replica) int { return a.ID.Compare(b.ID) })
-	return all
+	return slices.Clone(n.sortedReplicas)
+}
+
+// setReplica adds the replica of a partition, or removes it if r is nil. The caller must hold n.mu.
+func (n *Node) setReplica(id partition.ID, r *Replica) {
+	i, found := slices.BinarySearchFunc(n.sortedReplicas, id, func(r *Replica, id partition.ID) int { return r.ID.Compare(id) })
+	if found {
+		delete(n.replicas, id)
+		n.sortedReplicas = slices.Delete(n.sortedReplicas, i, i+1)
+	}
+	if r != nil {
+		n.replicas[id] = r
+		n.sortedReplicas = slices.Insert(n.sortedReplicas, i, r)
+	}
 }
 
 // ErrUnreachable is matched by an error from [Peers] if the other broker is certainly down, because

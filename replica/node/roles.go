@@ -146,7 +146,7 @@ func (h roleCallbacks) Start(f datadir.Found) *local.Replica {
 	n, r := h.node, newReplica(&h.node.replicaEnv, f)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.replicas[f.ID] = r
+	n.setReplica(f.ID, r)
 	return &r.Copy
 }
 
@@ -164,7 +164,7 @@ func (h roleCallbacks) Give(c *local.Replica, assignment *replica.Assignment) {
 func (h roleCallbacks) Quit(c *local.Replica) {
 	n, r := h.node, h.node.replica(c.ID)
 	n.mu.Lock()
-	delete(n.replicas, c.ID)
+	n.setReplica(c.ID, nil)
 	n.mu.Unlock()
 	r.runExclusively(func(time.Time) {
 		r.EndRole(partition.Resigned)
