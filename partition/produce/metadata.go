@@ -45,8 +45,27 @@ func (p *Producer) currentTopics() *topicIndex {
 	return p.refreshTopics()
 }
 
-// refreshTopics updates all topics and drops the deleted ones. A deleted topic with batches in
-// flight stays in topicsByID until a later refresh, so that Flush and Close still wait for them.
+// currentTopic returns the topic with the given name and current metadata, or nil if it is not cached.
+func (p *Producer) currentTopic(name string) *topic {
+	d := p.currentTopics()
+	t := d.find(name)
+	if t == nil || t.refreshedFor.Load() == d.stale {
+		return t
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	next := *p.topics.Load()
+	if !p.closed.Load() {
+		p.refreshAndPublish(&next, t)
+	}
+	return next.find(name)
+}
+
+// topicsPerRefresh bounds the work for a metadata change. The other topics are refreshed when they
+// are used, or drawn after a later change.
+const topicsPerRefresh = 32
+
+// refreshTopics starts to follow the current metadata, and refreshes a random sample of the topics.
 func (p *Producer) refreshTopics() *topicIndex {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,30 +75,46 @@ func (p *Producer) refreshTopics() *topicIndex {
 	}
 	next := *d
 	next.stale = p.metadata.Outdated() // before the lookups, so that no change is missed
+	var sample []*topic
+	for _, t := range p.topicsByID {
+		sample = append(sample, t)
+		if len(sample) == topicsPerRefresh {
+			break
+		}
+	}
+	p.refreshAndPublish(&next, sample...)
+	return &next
+}
+
+// refreshAndPublish updates topics, drops the deleted ones from next, and makes that the index. A
+// deleted topic with batches in flight stays in topicsByID until a later refresh, so that Flush and
+// Close still wait for them. The caller holds mu.
+func (p *Producer) refreshAndPublish(next *topicIndex, topics ...*topic) {
 	var deleted []string
-	for id, t := range p.topicsByID {
+	for _, t := range topics {
 		switch found, err := p.metadata.CachedTopic(t.name); {
-		case err == nil && found.ID == id:
+		case err == nil && found.ID == t.id:
 			t.applyMetadata(p, found)
 		case err == nil || errors.Is(err, partition.UnknownTopic):
-			if d.find(t.name) == t {
+			if next.find(t.name) == t {
 				deleted = append(deleted, t.name)
 				p.rememberMissingTopic(t.name, missingTopic{reportDeletionUntil: t.lastAckTime().Add(topicIdleTimeout)})
 			}
 			if t.releaseQueuesIfIdle() {
-				delete(p.topicsByID, id)
+				delete(p.topicsByID, t.id)
 			}
+			continue // a caller with the former index must not take t for current
 		}
+		t.refreshedFor.Store(next.stale)
 	}
 	if len(deleted) > 0 {
-		next.byName = maps.Clone(d.byName)
+		next.byName = maps.Clone(next.byName)
 		for _, name := range deleted {
 			delete(next.byName, name)
 		}
 		next.lastAddedTopic = next.byName[next.lastAddedName]
 	}
-	p.topics.Store(&next)
-	return &next
+	p.topics.Store(next)
 }
 
 // refreshTopic updates one topic from the cached metadata.

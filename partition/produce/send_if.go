@@ -114,7 +114,7 @@ func (p *Producer) queueForEnd(ctx context.Context, end PartitionEnd, recs []Rec
 // queueByID returns the queue of a partition that the cached metadata is known to have had.
 func (p *Producer) queueByID(name string, id partition.ID) (*partitionQueue, error) {
 	topics := p.currentTopics()
-	t := topics.find(name)
+	t := p.currentTopic(name)
 	if t == nil || t.id != id.Topic || int(id.Partition) >= len(*t.queues.Load()) {
 		found, err := p.metadata.CachedTopic(name)
 		if err != nil {

@@ -69,7 +69,7 @@ func (r *route) resolve(p *Producer, t *topic, rec *Record) *partitionQueue {
 // leadingRecordsForOnePartition returns the queue, length and total size of the run at the start of
 // recs. The length is 0 if the first record must wait for its topic or is rejected.
 func (p *Producer) leadingRecordsForOnePartition(ctx context.Context, recs []Record, routes []route) (q *partitionQueue, n, total int) {
-	t := p.currentTopics().find(recs[0].Topic)
+	t := p.currentTopic(recs[0].Topic)
 	if ctx.Err() != nil || t == nil {
 		return nil, 0, 0
 	}

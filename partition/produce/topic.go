@@ -27,6 +27,7 @@ type topic struct {
 	timestampCheck  atomic.Pointer[timestampCheck]    // replaced when the topic's limits change
 	queues          atomic.Pointer[[]*partitionQueue] // indexed by partition; replaced when partitions are added
 	stickyPartition atomic.Int32                      // current partition for records without a key
+	refreshedFor    atomic.Pointer[atomic.Bool]       // topicIndex.stale before the latest lookup
 }
 
 // A topicIndex is an immutable map from names to topics.
@@ -100,7 +101,7 @@ func (p *Producer) queueForRecord(ctx context.Context, rec *Record, wait missing
 }
 
 func (p *Producer) topicForRecord(ctx context.Context, rec *Record, wait missingTopicWaitMode) (*topic, error) {
-	t := p.currentTopics().find(rec.Topic)
+	t := p.currentTopic(rec.Topic)
 	if t == nil || p.usesManualPartitioner && int(rec.Partition) >= len(*t.queues.Load()) {
 		var err error
 		if t, err = p.lookUpTopic(ctx, rec.Topic, wait); err != nil {
@@ -153,6 +154,7 @@ func (p *Producer) cacheTopic(name string, found Topic, stale *atomic.Bool) (*to
 		p.topicsByID[found.ID] = t
 	}
 	t.applyMetadata(p, found)
+	t.refreshedFor.Store(stale)
 	delete(p.missingTopics, name)
 	next := p.topics.Load().withTopic(name, t)
 	if stale.Load() {
