@@ -465,8 +465,9 @@ func (c *Consumer) Committed(ctx context.Context, ps ...TopicPartition) ([]Posit
 // records are finished, so that such offsets do not remain as lag. Partitions whose starting offset
 // is not known yet are omitted.
 func (c *Consumer) Processed() []Position {
-	var out []Position
-	for _, p := range c.inner.Processed() {
+	processed := c.inner.Processed()
+	out := slices.Grow([]Position(nil), len(processed))
+	for _, p := range processed {
 		out = append(out, Position{TopicPartition: TopicPartition(p.Place), Offset: p.Offset, Epoch: p.Epoch})
 	}
 	return out

@@ -83,6 +83,12 @@ func (c *Consumer) keepHistory(p *partitionState) {
 
 // pruneHistories drops the histories of the topics that are deleted or no longer subscribed.
 func (c *Consumer) pruneHistories() {
+	c.mu.Lock()
+	none := len(c.unassignedHistories) == 0
+	c.mu.Unlock()
+	if none {
+		return
+	}
 	topics, _ := c.cluster.Topics(c.subscribedTopics())
 	subscribed := make(map[partition.UUID]bool, len(topics))
 	for _, t := range topics {

@@ -39,6 +39,7 @@ type fetchState struct {
 	sessions                  map[partition.BrokerID]*fetchSession
 	inFlight                  map[partition.BrokerID][]*fetchRequest // at most two per leader, oldest first
 	metadataChanged           <-chan struct{}                        // closed when leaders may have changed
+	leadersCheckedFor         <-chan struct{}                        // metadataChanged, if a scan has queued all partitions for that metadata
 	nextCheckAt               time.Time                              // see checkFetchQueueAt
 	blockedUntil              time.Time                              // see fullBufferDelay; zero while the buffer has space
 	retryAt                   time.Time                              // earliest retry of a failed partition, or zero
@@ -90,14 +91,20 @@ func (c *FetchContext) End(error) { c.cancel() }
 // scanPartitionsAndFetch examines all partitions and sends the fetch requests that they need. It is
 // safe for concurrent use.
 func (c *Consumer) scanPartitionsAndFetch() {
+	_, changed := c.cluster.Leaders(nil)
 	c.mu.Lock()
+	leadersMayHaveMoved := changed == nil || changed != c.fetch.leadersCheckedFor
+	c.fetch.metadataChanged = changed
+	c.fetch.leadersCheckedFor = changed
 	c.recountBufferedBytes()
 	c.recountDecompressedBytes()
 	c.fetch.retryAt = time.Time{}
 	anyPositioned := false
 	for _, p := range c.partitions {
 		anyPositioned = anyPositioned || p.hasPosition
-		c.fetch.queue.push(p)
+		if leadersMayHaveMoved || !p.fetchPending() {
+			c.fetch.queue.push(p)
+		}
 		if c.turns.add(p) {
 			chans.Notify(c.wakeDelivery)
 		}
@@ -156,6 +163,7 @@ func (c *Consumer) planFetches() (requests []*fetchRequest) {
 	defer c.mu.Unlock()
 	if len(parts) > 0 && c.fetch.metadataChanged != changed {
 		c.fetch.metadataChanged = changed
+		c.fetch.leadersCheckedFor = nil
 		chans.Notify(c.checkAllPartitions) // run must watch the new channel, and recheck all leaders
 	}
 	if c.closing {

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/stack"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -387,6 +388,30 @@ type namedPartition struct {
 	id   partition.ID
 }
 
+// narrowToTopicsOf returns those of names that are topics of the partitions. It returns all names if
+// the cluster cannot find one of the topics by its ID.
+func (c *Consumer) narrowToTopicsOf(ids []partition.ID, names []string) []string {
+	cache, ok := c.cluster.(optional.TopicConfigCache)
+	if !ok {
+		return names
+	}
+	wanted := make(map[string]bool)
+	for _, id := range ids {
+		config, ok := cache.CachedTopicConfig(id.Topic)
+		if !ok {
+			return names
+		}
+		wanted[config.Name] = true
+	}
+	var narrowed []string
+	for _, name := range names {
+		if wanted[name] {
+			narrowed = append(narrowed, name)
+		}
+	}
+	return narrowed
+}
+
 // awaitTopicNames waits until the metadata has the topic names of all partitions in ids that the
 // member still holds, and returns those partitions.
 //
@@ -395,7 +420,17 @@ type namedPartition struct {
 // earlier revocations are confirmed.
 func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPartition {
 	for waited := false; ; waited = true {
-		topics, changed := c.cluster.Topics(c.subscribedTopics())
+		names := c.subscribedTopics()
+		if !waited {
+			names = c.narrowToTopicsOf(ids, names)
+		}
+		topics, changed := c.cluster.Topics(names)
+		nameByID := make(map[partition.UUID]string, len(topics))
+		for _, t := range topics {
+			if t.Partitions > 0 {
+				nameByID[t.ID] = t.Name
+			}
+		}
 		var resolved []namedPartition
 		missing := false
 		c.mu.Lock()
@@ -409,14 +444,14 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 		}
 		now := time.Now()
 		for _, id := range ids {
-			i := slices.IndexFunc(topics, func(t Topic) bool { return t.Partitions > 0 && t.ID == id.Topic })
+			name, known := nameByID[id.Topic]
 			switch {
 			case !c.holds(now, id): // revoked in the meantime
 			case tracked[id]: // revoked and reassigned while one of the two jobs was postponed
-			case i < 0:
+			case !known:
 				missing = true
 			default:
-				resolved = append(resolved, namedPartition{TopicPartition{topics[i].Name, id.Partition}, id})
+				resolved = append(resolved, namedPartition{TopicPartition{name, id.Partition}, id})
 			}
 		}
 		if missing && waited && len(c.membership.rebalanceJobs) > 0 {

@@ -149,6 +149,9 @@ func (c *Consumer) Processed() []Position {
 	var positions []Position
 	for _, p := range c.partitions {
 		if at := p.progress.processed; p.hasPosition && at.offset >= 0 {
+			if positions == nil {
+				positions = make([]Position, 0, len(c.partitions))
+			}
 			positions = append(positions, Position{Place: p.name, Offset: at.offset, Epoch: at.epoch})
 		}
 	}

@@ -58,6 +58,7 @@ type patternRouter struct {
 
 	stateMu    sync.Mutex            // guards the fields below
 	candidates map[string]*candidate // by name, as permissions are
+	ordered    []*candidate          // the same, in the order of the metadata
 	settled    bool                  // no candidate was undecided at settledAt
 	settledAt  log.Offset            // the metadata offset of the latest update
 }
@@ -70,6 +71,7 @@ var (
 
 // A candidate is an existing topic whose name a pattern matches.
 type candidate struct {
+	name    string
 	status  candidateStatus
 	probeAt time.Time // when to check the permission next, if the status is undecided or forbidden
 	probes  int
@@ -142,18 +144,23 @@ func (p *patternRouter) updateCandidates() (due []readProbe) {
 	all, now := p.expectedTopics(), time.Now()
 	p.stateMu.Lock()
 	defer p.stateMu.Unlock()
-	previous := p.candidates
-	p.candidates = make(map[string]*candidate, len(previous))
-	for _, t := range all {
+	previous := p.ordered
+	p.ordered = make([]*candidate, 0, len(previous)+1)
+	defer p.dropVanishedCandidates()
+	for i := range all {
+		t := &all[i]
 		name := t.Config.Name
-		c := previous[name]
-		if c == nil {
+		var c *candidate
+		if len(previous) > 0 && previous[0].name == name { // the usual case needs no lookup
+			c, previous = previous[0], previous[1:]
+		} else if c = p.candidates[name]; c == nil {
 			if len(t.Partitions) == 0 || !p.matches(name) {
 				continue
 			}
-			c = new(candidate)
+			c = &candidate{name: name}
+			p.candidates[name] = c
 		}
-		p.candidates[name] = c
+		p.ordered = append(p.ordered, c)
 		_, role := topics.Classify(t.Config, exists)
 		switch {
 		case role != topics.Application && c.status != createdBySamsa:
@@ -166,7 +173,7 @@ func (p *patternRouter) updateCandidates() (due []readProbe) {
 				p.logger.Info("pattern skips the receipts of an outbox; list the topic by name to read it", "topic", name)
 			}
 		case role == topics.Application && c.status == createdBySamsa:
-			*c = candidate{}
+			*c = candidate{name: name}
 		}
 		maybeGranted := c.status == forbidden && c.probedOffset != offset && p.visibility().everEnforced
 		if maybeGranted || (c.status == undecided || c.status == forbidden) && !now.Before(c.probeAt) {
@@ -179,24 +186,40 @@ func (p *patternRouter) updateCandidates() (due []readProbe) {
 	return due
 }
 
+// dropVanishedCandidates removes the candidates that are not in p.ordered. The caller holds stateMu.
+func (p *patternRouter) dropVanishedCandidates() {
+	if len(p.candidates) == len(p.ordered) {
+		return
+	}
+	clear(p.candidates)
+	for _, c := range p.ordered {
+		p.candidates[c.name] = c
+	}
+}
+
 // subscription returns the sorted names of the topics to read, whether all candidates are decided,
 // and when the next permission check is due, which is zero if none is.
 func (p *patternRouter) subscription() (names []string, settled bool, probeAt time.Time) {
-	for name := range p.named {
-		names = append(names, name)
-	}
 	p.stateMu.Lock()
 	defer p.stateMu.Unlock()
+	names = slices.Grow(names, len(p.ordered)+len(p.named))
 	settled = true
-	for name, c := range p.candidates {
+	for _, c := range p.ordered {
 		settled = settled && c.status != undecided
 		if c.status == readable {
-			names = append(names, name)
+			names = append(names, c.name)
 		} else if c.status != createdBySamsa && (probeAt.IsZero() || c.probeAt.Before(probeAt)) {
 			probeAt = c.probeAt
 		}
 	}
-	slices.Sort(names)
+	slices.Sort(names) // fast, because the metadata is sorted
+	for name := range p.named {
+		i, _ := slices.BinarySearch(names, name)
+		names = slices.Insert(names, i, name)
+	}
+	if len(names) == 0 {
+		names = nil
+	}
 	return names, settled, probeAt
 }
 

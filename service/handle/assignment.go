@@ -29,11 +29,16 @@ type assignment struct {
 	maintainer *maintainer
 
 	stateKeeper *stateKeeper // may be nil
+
+	renameChecked bool // see checkNotRenamedOnce; only onAssigned accesses it
 }
 
 // onAssigned is the consumer's OnAssigned callback. It restores the state of each partition from
 // its committed position.
 func (a *assignment) onAssigned(tps []samsa.TopicPartition) {
+	a.mu.Lock()
+	a.renameChecked = a.renameChecked && len(a.partitions) > 0
+	a.mu.Unlock()
 	positions, err := a.consumer.Committed(a.readCtx, tps...)
 	if err == nil {
 		// The group may have been paused before this member joined. It may also have been deleted, and the
@@ -41,7 +46,7 @@ func (a *assignment) onAssigned(tps []samsa.TopicPartition) {
 		err = unexported.Router(a.client).Sync(a.readCtx)
 	}
 	if err == nil && slices.ContainsFunc(positions, func(p samsa.Position) bool { return p.Offset < 0 }) {
-		err = cmp.Or(a.checkStateProgress(a.readCtx, positions...), a.checkNotRenamed(a.readCtx))
+		err = cmp.Or(a.checkStateProgress(a.readCtx, positions...), a.checkNotRenamedOnce())
 	}
 	if err == nil {
 		err = a.checkHandover(positions)
@@ -58,23 +63,48 @@ func (a *assignment) onAssigned(tps []samsa.TopicPartition) {
 		return
 	}
 	a.descriptor.compare(a.member, positions)
-	existing := a.client.Topics()
+	existing := a.existingWaitTopics(positions)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.dispatcher.followPause()
-	assigned := slices.Collect(maps.Keys(a.partitions))
-	for _, pos := range positions {
-		assigned = append(assigned, pos.TopicPartition)
+	if len(a.partitions) == 0 {
+		a.opener.divideJobBudget(tps)
+	} else {
+		a.opener.extendJobBudget(len(a.partitions)+len(tps), tps)
 	}
-	a.opener.divideJobBudget(assigned)
 	for _, pos := range positions {
-		a.takeOver(pos, existing)
+		if s := a.takeOver(pos, existing); s != nil {
+			a.maintainer.wakeFor(s)
+		}
 	}
-	a.maintainer.wake()
 }
 
-// takeOver starts on a partition at the group's committed position, given the sorted names of all
-// topics. It may return nil if the partition is being lost. The caller must hold the monitor.
+// checkNotRenamedOnce calls checkNotRenamed, which reads all commits of the group, unless that has
+// passed and the member has held partitions ever since. A group with members is not renamed.
+func (a *assignment) checkNotRenamedOnce() error {
+	if a.renameChecked {
+		return nil
+	}
+	err := a.checkNotRenamed(a.readCtx)
+	a.renameChecked = err == nil
+	return err
+}
+
+// existingWaitTopics returns the sorted names of the partitions' wait topics that the view has.
+func (a *assignment) existingWaitTopics(positions []samsa.Position) (names []string) {
+	view := unexported.Router(a.client).View
+	for _, pos := range positions {
+		name := topics.WaitTopic(a.cfg.Group, pos.Topic)
+		if _, ok := view.Topic(name); ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// takeOver starts on a partition at the group's committed position, given the sorted names of the
+// existing wait topics. It may return nil if the partition is being lost. The caller must hold the monitor.
 func (a *assignment) takeOver(pos samsa.Position, existing []string) *partitionState {
 	start := samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}
 	switch {

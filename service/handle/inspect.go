@@ -63,7 +63,9 @@ func (in *inspector) diagnose() (report diagnostics.Report) {
 		}
 	}
 	for _, s := range in.partitions {
-		addSlowCall(s)
+		if in.dispatcher.attemptsInProgress() > 0 {
+			addSlowCall(s)
+		}
 		for _, failure := range s.failures.open {
 			report.Merge(diagnostics.Report{Failure: failure})
 		}

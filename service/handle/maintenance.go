@@ -26,8 +26,9 @@ type maintainer struct {
 	mover      *waitLogMover // stores stalled records
 	inspector  *inspector    // finds slow calls
 
-	trigger     trigger
-	slowCallLog logLimiter
+	trigger       trigger
+	newPartitions []*partitionState // not maintained yet; guarded by the monitor
+	slowCallLog   logLimiter
 }
 
 // A maintenanceState is the maintainer's state for one partition.
@@ -36,8 +37,11 @@ type maintenanceState struct {
 	trimmedOffset         samsa.Offset // requeued dead letters below this offset have been deleted
 }
 
-// wake makes run maintain the partitions now. The caller may hold the monitor.
-func (m *maintainer) wake() { m.trigger.fire() }
+// wakeFor makes run maintain a new partition now. The caller must hold the monitor.
+func (m *maintainer) wakeFor(s *partitionState) {
+	m.newPartitions = append(m.newPartitions, s)
+	m.trigger.fire()
+}
 
 // run does the background work that no record triggers: it checks for new forward
 // topics, trims requeue topics, and detects expired records and slow calls. Until ctx is done, it runs after each
@@ -49,8 +53,10 @@ func (m *maintainer) run(ctx context.Context) {
 	ticker.Request() // the metadata may have changed since the subscription was made
 	mismatches := m.warnOfMinISRMismatches(ctx, nil)
 	for {
+		all := false
 		select {
 		case <-ticker.C:
+			all = true
 			m.logSlowCall()
 			ticker.RequestAt(m.cfg.Stats.prune(time.Now(), view))
 			m.requeuer.resubscribeIfNeeded()
@@ -64,7 +70,11 @@ func (m *maintainer) run(ctx context.Context) {
 			return
 		}
 		m.mu.Lock()
-		states := m.partitions.list()
+		states := slices.DeleteFunc(m.newPartitions, (*partitionState).isGone)
+		m.newPartitions = nil
+		if all {
+			states = m.partitions.list()
+		}
 		m.mu.Unlock()
 		for _, s := range states {
 			m.maintainPartition(ctx, s)

@@ -38,6 +38,9 @@ type waitLogOpener struct {
 	committer  *committer      // proves ownership, and commits the takeover
 	standby    *waitLogStandby // has read most of a log before its takeover
 
+	topicSizes    map[string]int // the partition counts of the assigned topics
+	allPartitions int            // their sum
+
 	producer   *samsa.Producer
 	share      memoryShare
 	background sync.WaitGroup // restores; each ends when its partition is dropped
@@ -305,17 +308,25 @@ func (w *waitLogOpener) closeWaitLog(s *partitionState) {
 
 // divideJobBudget sizes the budget for the member's partitions. The caller must hold the monitor.
 func (w *waitLogOpener) divideJobBudget(assigned []samsa.TopicPartition) {
-	view, seen, all := unexported.Router(w.client).View, make(map[string]bool), 0
-	for _, tp := range assigned {
-		if !seen[tp.Topic] {
-			t, _ := view.Topic(tp.Topic)
-			seen[tp.Topic], all = true, all+len(t.Partitions)
-		}
+	w.topicSizes = make(map[string]int)
+	w.allPartitions = 0
+	w.extendJobBudget(len(assigned), assigned)
+}
+
+// extendJobBudget is divideJobBudget for a member that has gained partitions, and now owns the given
+// number. It looks up only their topics. The caller must hold the monitor.
+func (w *waitLogOpener) extendJobBudget(owned int, gained []samsa.TopicPartition) {
+	view := unexported.Router(w.client).View
+	for _, tp := range gained {
+		t, _ := view.Topic(tp.Topic)
+		w.allPartitions += len(t.Partitions) - w.topicSizes[tp.Topic]
+		w.topicSizes[tp.Topic] = len(t.Partitions)
 	}
+	all := w.allPartitions
 	full, budget := newJobBudget(), w.jobBudget
-	budget.Partitions = len(assigned)
-	budget.MaxJobs, budget.MaxScheduled = w.share.ofInheritable(full.MaxJobs, len(assigned), all), w.share.of(full.MaxScheduled)
-	w.reserve.owned, w.reserve.all = len(assigned), all
+	budget.Partitions = owned
+	budget.MaxJobs, budget.MaxScheduled = w.share.ofInheritable(full.MaxJobs, owned, all), w.share.of(full.MaxScheduled)
+	w.reserve.owned, w.reserve.all = owned, all
 }
 
 // awaitExit waits for the opener's goroutines. All partitions must have been dropped.
