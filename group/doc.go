@@ -72,6 +72,7 @@
 //
 //   - Membership and assignment: coordinator.go, assignor.go
 //   - Preferring the partitions of a member's own broker: assignor_local.go
+//   - Which metadata changes concern a group: service_metadata.go
 //   - Offsets in transactions: transaction.go
 //   - Hosting a share group: share.go, service_share.go
 //   - Restoring commits: restore.go

@@ -44,12 +44,12 @@ func TestServiceAcceptsOnlyRestoredCommitsWhileTopicIsMarked(t *testing.T) {
 		require.Equal(t, partition.NotRestoring, restore("other", 3))
 		require.Equal(t, partition.CoordinatorLoading, s.Commit(ctx, commit(4)).Code)
 		require.Equal(t, partition.CoordinatorLoading, s.Fetch(ctx, fetch).Code)
-		require.Empty(t, s.lookupTopics([]string{"rides"}))
+		require.Empty(t, s.lookupTopics([]string{"rides"}, nil))
 
 		meta.marks[id.Topic] = ""
 		require.Equal(t, partition.NotRestoring, restore("m", 5))
 		require.Equal(t, partition.Malformed, restore("", 6))
 		require.EqualValues(t, 2, s.Fetch(ctx, fetch).Partitions[0].Commit.Offset)
-		require.Len(t, s.lookupTopics([]string{"rides"}), 1)
+		require.Len(t, s.lookupTopics([]string{"rides"}, nil), 1)
 	})
 }

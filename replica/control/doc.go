@@ -139,6 +139,6 @@
 //   - Brokers that fail together: joint_failure.go
 //   - Elections after the loss of a machine: survivors.go, log_comparison.go
 //   - The goal of a resize: resize.go
-//   - The limit on partitions: limits.go
+//   - The limit on partitions: limits.go, totals.go
 //   - The next timer of an idle controller: deadline.go
 package control

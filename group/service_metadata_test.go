@@ -1,0 +1,108 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// historicMetadata counts the lookups of topics, and has a history of their changes.
+type historicMetadata struct {
+	topics  map[string]Topic
+	entries []optional.TopicChanges // the entry at index i has the offset i+1
+	lookups int
+}
+
+func (m *historicMetadata) Topic(name string) (partition.UUID, int, bool) {
+	m.lookups++
+	t, ok := m.topics[name]
+	return t.ID, t.Partitions, ok
+}
+
+func (*historicMetadata) Brokers() []partition.Broker { return nil }
+
+func (*historicMetadata) CreatedAt(partition.ID) (log.Offset, bool) { return 1, true }
+
+func (m *historicMetadata) TopicChanges(after log.Offset) optional.TopicChanges {
+	all := optional.TopicChanges{Offset: log.Offset(len(m.entries)), Complete: true, Names: map[partition.UUID]string{}}
+	for _, e := range m.entries[after:] {
+		all.Complete = all.Complete && e.Complete
+		for id, name := range e.Names {
+			all.Names[id] = name
+		}
+	}
+	return all
+}
+
+func (m *historicMetadata) set(name string, id byte, partitions int) {
+	t := Topic{Name: name, ID: partition.UUID{id}, Partitions: partitions}
+	m.topics[name] = t
+	m.entries = append(m.entries, optional.TopicChanges{Complete: true, Names: map[partition.UUID]string{t.ID: name}})
+}
+
+func TestServiceLooksUpOnlyTheTopicsThatHaveChanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		meta := &historicMetadata{topics: make(map[string]Topic)}
+		names := []string{"later"}
+		for i := range byte(100) {
+			names = append(names, fmt.Sprint("tenant-", i))
+			meta.set(fmt.Sprint("tenant-", i), i+1, 1)
+		}
+		s := NewService(ServiceConfig{}, new(memStore), meta)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() { _ = s.Run(ctx) }()
+		synctest.Wait()
+		joined := s.Heartbeat(ctx, HeartbeatRequest{Group: "g", Member: "m", Sequence: 1, Epoch: Join, Topics: names})
+		require.Len(t, joined.Assignment.Partitions, 100)
+		s.MetadataChanged()
+
+		for _, step := range []struct {
+			name            string
+			change          func()
+			lookups, target int
+		}{
+			{"election", func() { meta.entries = append(meta.entries, optional.TopicChanges{Complete: true}) }, 0, 100},
+			{"other topic", func() { meta.set("other", 200, 1) }, 0, 100},
+			{"awaited topic", func() { meta.set("later", 201, 2) }, 1, 102},
+			{"more partitions", func() { meta.set("tenant-7", 8, 4) }, 1, 105},
+			{"deletion", func() {
+				delete(meta.topics, "tenant-7")
+				meta.entries = append(meta.entries, optional.TopicChanges{})
+			}, 101, 101},
+		} {
+			synctest.Wait()
+			meta.lookups = 0
+			step.change()
+			s.MetadataChanged()
+			synctest.Wait()
+			require.Equal(t, step.lookups, meta.lookups, step.name)
+			require.Len(t, s.currentTerm.groups["g"].members["m"].targetAssignment, step.target, step.name)
+		}
+	})
+}
+
+func TestSequentialSearchComparesConsecutiveKeysOnce(t *testing.T) {
+	sorted := []int{2, 4, 6, 8, 10}
+	comparisons := 0
+	find := sequentialSearch(sorted, func(a, b int) int {
+		comparisons++
+		return a - b
+	})
+	for _, key := range sorted {
+		find(key)
+	}
+	require.Equal(t, len(sorted), comparisons)
+	for _, key := range []int{11, 10, 1, 2, 2, 7, 8, 4} {
+		_, found := find(key)
+		require.Equal(t, slices.Contains(sorted, key), found, key)
+	}
+}
