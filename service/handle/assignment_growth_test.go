@@ -10,13 +10,12 @@ import (
 
 func TestRenameIsCheckedOncePerMembership(t *testing.T) {
 	withOpener(t, func(f *openerFixture) {
-		requests := func() int32 {
-			before := f.groupRequests.Load()
-			require.NoError(f, f.assignment.checkNotRenamedOnce())
-			return f.groupRequests.Load() - before
-		}
-		require.Positive(f, requests())
-		require.Zero(f, requests())
+		require.NoError(f, f.assignment.checkNotRenamedOnce())
+		require.NoError(f, f.cluster.Close()) // any further request fails
+		require.NoError(f, f.assignment.checkNotRenamedOnce())
+
+		f.assignment.onAssigned(nil) // the member holds no partition, so it may have missed a rename
+		require.ErrorIs(f, f.assignment.checkNotRenamedOnce(), errRejoin)
 	})
 }
 
