@@ -23,6 +23,27 @@ const (
 	changesMetadata = "not fixed: the controller, the brokers and the coordinators review their state"
 )
 
+// A new topic or leader costs these steps for each unrelated object, on two brokers.
+const (
+	rewritesList = "remains, up to 20 steps: each broker encodes its file of replicas, and the test's disk " +
+		"lists the directory; share groups review their offsets; after a deletion, the controller sums the load"
+	reviewsState    = "remains, up to 12 steps: as for a new topic, without the file"
+	asksEachGroup   = "remains, 2 steps: the coordinator asks each group whether the topic concerns it"
+	copiesStates    = "remains, 3 steps: the table copies the list of this topic's partitions"
+	checksEachOwner = "remains, 8 steps: the coordinator compares each owner with the brokers"
+)
+
+var (
+	topicCreation = exemptions{
+		topics: rewritesList, partitions: rewritesList, groups: asksEachGroup, transactions: checksEachOwner,
+	}
+	unreadTopicChange = exemptions{
+		topics: reviewsState, partitions: reviewsState, groups: asksEachGroup, transactions: checksEachOwner,
+	}
+	leaderChange = exemptions{partitions: copiesStates, transactions: checksEachOwner}
+	aclChange    = exemptions{transactions: checksEachOwner}
+)
+
 var metadataChange = exemptions{
 	topics: changesMetadata, partitions: changesMetadata, groups: changesMetadata,
 	members: changesMetadata, transactions: changesMetadata,
@@ -80,8 +101,8 @@ var kafkaRows = []row{
 		topics: describesGroup, partitions: describesGroup,
 	}},
 
-	{"kafka.CreateTopics", kafkaTopicLife, metadataChange},
-	{"kafka.CreatePartitions", kafkaTopicLife, metadataChange},
+	{"kafka.CreateTopics", kafkaTopicLife, topicCreation},
+	{"kafka.CreatePartitions", kafkaTopicLife, topicCreation},
 	{"kafka.DeleteTopics", kafkaTopicLife, metadataChange},
 	{"kafka.DeleteRecords", deleteRecords, exemptions{transactions: savesProducers}},
 	{"kafka.OffsetForLeaderEpoch", listOffsets, nil},
@@ -105,14 +126,14 @@ var kafkaRows = []row{
 	}},
 	{"kafka.DescribeTopicPartitions", describeTopic, nil},
 
-	{"kafka.ElectLeaders", kafkaMoveLeader, metadataChange},
-	{"kafka.AlterPartitionAssignments", kafkaMoveLeader, metadataChange},
+	{"kafka.ElectLeaders", kafkaMoveLeader, leaderChange},
+	{"kafka.AlterPartitionAssignments", kafkaMoveLeader, leaderChange},
 	{"kafka.ListPartitionReassignments", describeTopic, nil},
 	{"kafka.AlterReplicaLogDirs", fixedSettings, nil},
 	{"kafka.UpdateFeatures", fixedSettings, nil},
 	{"kafka.DescribeACLs", kafkaACLs, nil},
-	{"kafka.CreateACLs", kafkaACLs, metadataChange},
-	{"kafka.DeleteACLs", kafkaACLs, metadataChange},
+	{"kafka.CreateACLs", kafkaACLs, aclChange},
+	{"kafka.DeleteACLs", kafkaACLs, aclChange},
 	{"kafka.DescribeClientQuotas", fixedSettings, nil},
 	{"kafka.AlterClientQuotas", fixedSettings, nil},
 	{"kafka.DescribeUserSCRAMCredentials", fixedSettings, nil},
@@ -180,26 +201,26 @@ var samsaRows = []row{
 	{"samsa.EnableTransactions at the latest level", raiseLevel, nil},
 	{"samsa.FinalizeUpgrade at the latest level", raiseLevel, nil},
 
-	{"samsa.CreateTopic", topicLife(protocol.CreateTopic), metadataChange},
-	{"samsa.CreateTopicWithKeyHash", topicLife(protocol.CreateTopicWithKeyHash), metadataChange},
-	{"samsa.CreateTopicExtended", topicLife(protocol.CreateTopicExtended), metadataChange},
-	{"samsa.CreateTopicComplete", topicLife(protocol.CreateTopicComplete), metadataChange},
-	{"samsa.AddPartitions", topicLife(protocol.CreateTopic), metadataChange},
+	{"samsa.CreateTopic", topicLife(protocol.CreateTopic), topicCreation},
+	{"samsa.CreateTopicWithKeyHash", topicLife(protocol.CreateTopicWithKeyHash), topicCreation},
+	{"samsa.CreateTopicExtended", topicLife(protocol.CreateTopicExtended), topicCreation},
+	{"samsa.CreateTopicComplete", topicLife(protocol.CreateTopicComplete), topicCreation},
+	{"samsa.AddPartitions", topicLife(protocol.CreateTopic), topicCreation},
 	{"samsa.DeleteTopic", topicLife(protocol.CreateTopic), metadataChange},
 	{"samsa.AlterTopic", alterTopic(protocol.AlterTopic), metadataChange},
 	{"samsa.AlterTopicExtended", alterTopic(protocol.AlterTopicExtended), metadataChange},
 	{"samsa.AlterTopicComplete", alterTopic(protocol.AlterTopicComplete), metadataChange},
-	{"samsa.ReplaceTopicConfig", replaceTopicConfig, metadataChange},
+	{"samsa.ReplaceTopicConfig", replaceTopicConfig, unreadTopicChange},
 	{"samsa.DescribeACLs", samsaACLs, nil},
-	{"samsa.ChangeACLs", samsaACLs, metadataChange},
+	{"samsa.ChangeACLs", samsaACLs, aclChange},
 
-	{"samsa.RestoreTopic", restore, metadataChange},
+	{"samsa.RestoreTopic", restore, topicCreation},
 	{"samsa.Load", restore, nil},
 	{"samsa.CommitRestored", restore, nil},
-	{"samsa.FinishRestore", restore, metadataChange},
+	{"samsa.FinishRestore", restore, unreadTopicChange},
 
-	{"samsa.Reassign", moveLeader, metadataChange},
-	{"samsa.TransferLeader", moveLeader, metadataChange},
+	{"samsa.Reassign", moveLeader, leaderChange},
+	{"samsa.TransferLeader", moveLeader, leaderChange},
 	{"samsa.ElectUnclean of a partition with a leader", moveLeader, nil},
 	{"samsa.Resize that only plans", planResize, exemptions{topics: reassignsAll}},
 	{"samsa.ChangeVoters", changeVoters, nil},
