@@ -28,7 +28,7 @@ var pathsAllowedToDoIO = []string{
 	"offsets/sqloffsets/sqlservice", "offsets/sqloffsets/internal/ledger", "offsets/sqloffsets/internal/sqlkind",
 	"offsets/sqloffsets/internal/handover", "offsets/sqloffsets/internal/queues", "offsets/sqloffsets/internal/sqlconn",
 	"group/service.go", "group/service_host.go", "group/service_idle.go", "group/service_parking.go", "group/service_share.go", "group/service_transactions.go",
-	"group/service_verdict.go",
+	"group/service_metadata.go", "group/service_verdict.go",
 	"service", "service/backup", "service/backup/s3", "service/backup/s3/cmd/samsa-s3", "service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }
 
