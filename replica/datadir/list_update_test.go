@@ -39,6 +39,9 @@ func TestReplicaListAndTakenNamesFollowCreationsAndRemovals(t *testing.T) {
 		for id, path := range paths {
 			want[filepath.Base(path)] = id
 		}
-		require.NoError(t, newReplicaList(want).encodeFile("data").Verify(fsys))
+		stored, err := readReplicaList(fsys, "data")
+		require.NoError(t, err)
+		require.Equal(t, want, stored)
+		require.Equal(t, newReplicaList(want), d.persistedReplicaList, "it is sorted")
 	}
 }
