@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/times"
@@ -189,7 +190,8 @@ type Coordinator struct {
 	tickDeadline time.Time // the latest Output.Wake
 
 	brokers        []partition.Broker // from the latest Changed input, like deletedTopics; read-only
-	deletedTopics  []partition.UUID
+	deletedTopics  []partition.UUID   // sorted
+	metadata       metadataProgress   // belongs to the Service
 	revocationWait revocationWait
 
 	classic             classic.Group // has members only in classic mode
@@ -249,7 +251,7 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		in(c.shareGroup())
 	case Changed:
 		c.latestTopics = in.Topics
-		c.deletedTopics = in.Deleted
+		c.deletedTopics = slices.SortedFunc(slices.Values(in.Deleted), compareTopicIDs)
 		c.restartRetentionAfterPause()
 		c.removeMembersOfExitedProcesses(in.Brokers)
 	case Forget:
@@ -292,7 +294,14 @@ func (c *Coordinator) reconcileGroup() {
 
 // Names returns the sorted union of the group's subscribed topics and added.
 func (c *Coordinator) Names(added []string) []string {
-	names := append(slices.Clone(added), c.cachedMemberSummary().topics...)
+	names := slices.Clone(added)
+	slices.Sort(names)
+	findAdded := sequentialSearch(names, strings.Compare)
+	for _, name := range c.cachedMemberSummary().topics {
+		if _, ok := findAdded(name); !ok {
+			names = append(names, name)
+		}
+	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -346,21 +355,29 @@ func (c *Coordinator) updateTopicMetadata() {
 	if latest == nil {
 		latest = c.topics
 	}
-	names := c.Names(nil)
-	var topics []Topic
+	summary := c.cachedMemberSummary()
+	if summary.coversStoredTopics && (c.latestTopics == nil || slices.Equal(latest, c.topics)) {
+		return
+	}
+	summary.coversStoredTopics = true
+	findSubscribed := sequentialSearch(summary.topics, strings.Compare)
+	findStored := sequentialSearch(c.topics, compareTopicName)
+	topics := make([]Topic, 0, len(latest))
 	for _, t := range latest {
-		if _, subscribed := slices.BinarySearch(names, t.Name); !subscribed {
+		if _, ok := findSubscribed(t.Name); !ok {
 			continue
 		}
-		for _, stored := range c.topics {
-			if stored.ID == t.ID {
-				// Partition counts never shrink, so a lower count means stale metadata.
-				t.Partitions = max(t.Partitions, stored.Partitions)
-			}
+		if old, ok := findStored(t.Name); ok && old.ID == t.ID {
+			// Partition counts never shrink, so a lower count means stale metadata.
+			t.Partitions = max(t.Partitions, old.Partitions)
 		}
 		topics = append(topics, t)
 	}
-	if topics = c.limitTopicGrowth(topics); !slices.Equal(topics, c.topics) {
+	topics = c.limitTopicGrowth(topics)
+	if len(topics) == 0 {
+		topics = nil // as after a load
+	}
+	if !slices.Equal(topics, c.topics) {
 		c.writeRecord(TopicsRecord{Topics: topics})
 		c.needsRebalance = true
 	}
