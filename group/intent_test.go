@@ -1,7 +1,10 @@
 package group
 
 import (
+	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -70,18 +73,17 @@ func TestPatternsAreDiscardedAfterRebalanceByEarlierRelease(t *testing.T) {
 	require.Equal(t, intentRecord{}, s.records[len(s.records)-1])
 }
 
-func TestIntentRecordLayout(t *testing.T) {
-	rec := intentRecord{EpochRecord{Epoch: 3, Changed: 4}, intent{[]string{"a*"}, 5}}
-	key, value := EncodeRecord("g", rec)
-	require.Equal(t, "\x00\x12\x00\x01g", string(key))
-	require.Equal(t, "\x00\x01"+"\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x04"+"\x01\x02a*"+"\x00\x00\x00\x00\x00\x00\x00\x05", string(value))
-	_, decoded, err := DecodeRecord(key, value)
+// Never edit the golden file: a change of format needs a new value version.
+func TestIntentRecordsMatchGoldenFile(t *testing.T) {
+	var encoded strings.Builder
+	for _, rec := range []intentRecord{{EpochRecord{Epoch: 3, Changed: 4}, intent{[]string{"a*"}, 5}}, {}} {
+		key, value := EncodeRecord("g", rec)
+		fmt.Fprintf(&encoded, "%x:%x\n", key, value)
+		_, decoded, err := DecodeRecord(key, value)
+		require.NoError(t, err)
+		require.Equal(t, rec, decoded)
+	}
+	golden, err := os.ReadFile("testdata/golden/intent-records-1.txt")
 	require.NoError(t, err)
-	require.Equal(t, rec, decoded)
-
-	_, value = EncodeRecord("g", intentRecord{})
-	require.Nil(t, value)
-	_, decoded, err = DecodeRecord(key, nil)
-	require.NoError(t, err)
-	require.Equal(t, intentRecord{}, decoded)
+	require.Equal(t, string(golden), encoded.String())
 }

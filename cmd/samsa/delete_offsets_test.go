@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/handle"
 )
 
 func TestDeleteOffsetsOfRunningGroupAsks(t *testing.T) {
@@ -30,5 +32,23 @@ func TestDeleteOffsetsOfRunningGroupAsks(t *testing.T) {
 		require.Contains(t, cli.mustRun("group show mail"), "orders/1")
 		require.Contains(t, cli.mustRun("group delete-offsets mail orders -yes"), "offsets deleted: 2\n")
 		require.NotContains(t, cli.mustRun("group show mail"), "orders")
+	})
+}
+
+func TestDeleteOffsetsOfStoppedGroupWarnsOfWaitingRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, cli := startVirtualCluster(t, 1)
+		cli.mustRun("topic create orders")
+		producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+		_, err = producer.Send(t.Context(), samsa.Record{Topic: "orders"})
+		require.NoError(t, err)
+		require.NoError(t, producer.Close())
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		postpone := func(context.Context, samsa.Record) error { return handle.Later(time.Hour, errors.New("not yet")) }
+		require.NoError(t, handle.Run(ctx, cluster.Client(), handle.Config{Group: "mail", Topics: []string{"orders"}}, postpone))
+
+		cli.requireExit(2, "the handlers have 1 waiting record there", "group delete-offsets mail orders")
 	})
 }
