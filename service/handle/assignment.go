@@ -220,6 +220,7 @@ func (a *assignment) onLost(tps []samsa.TopicPartition) {
 			a.dropPartition(s)
 		}
 	}
+	a.opener.divideJobBudget(slices.Collect(maps.Keys(a.partitions)))
 }
 
 // dropPartition discards a partition's state and cancels its handlers. It may be called again for the

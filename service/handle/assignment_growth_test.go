@@ -31,3 +31,15 @@ func TestJobBudgetCountsEachGainedTopicOnce(t *testing.T) {
 		require.Equal(f, 5, f.reserve.all)
 	})
 }
+
+func TestJobBudgetForgetsLostTopics(t *testing.T) {
+	withOpener(t, func(f *openerFixture) {
+		require.NoError(f, f.client.CreateTopic(f.Context(), samsa.TopicConfig{Name: "tenant", Partitions: 4}))
+		lost := []samsa.TopicPartition{{Topic: "tenant"}}
+		f.mu.Lock()
+		f.divideJobBudget(lost)
+		f.mu.Unlock()
+		f.assignment.onLost(lost)
+		require.NotContains(f, f.topicSizes, "tenant")
+	})
+}
