@@ -247,7 +247,11 @@ func (c *Consumer) Seek(tp TopicPartition, offset log.Offset) error {
 func (c *Consumer) Pause(partitions ...TopicPartition) error { return c.setPaused(partitions, true) }
 
 // Resume undoes Pause.
-func (c *Consumer) Resume(partitions ...TopicPartition) error { return c.setPaused(partitions, false) }
+func (c *Consumer) Resume(partitions ...TopicPartition) error {
+	err := c.setPaused(partitions, false)
+	c.fetchResumed(partitions)
+	return err
+}
 
 func (c *Consumer) setPaused(partitions []TopicPartition, paused bool) error {
 	c.mu.Lock()
@@ -261,6 +265,7 @@ func (c *Consumer) setPaused(partitions []TopicPartition, paused bool) error {
 			return &Error{tp, ErrNotAssigned}
 		}
 		p.paused = paused
+		c.turns.add(p)                     // the next Poll may precede the scan
 		chans.Notify(c.checkAllPartitions) // inside the loop, because a later partition may cause an early return
 		chans.Notify(c.wakeDelivery)
 	}

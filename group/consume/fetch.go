@@ -109,9 +109,9 @@ func (c *Consumer) scanPartitionsAndFetch() {
 			chans.Notify(c.wakeDelivery)
 		}
 	}
-	for _, s := range c.fetch.sessions {
+	for b, s := range c.fetch.sessions {
 		if s.id != 0 {
-			s.removeSuspendedPartitions()
+			s.removeSuspendedPartitions(len(c.fetch.inFlight[b]) > 0)
 		}
 	}
 	if !anyPositioned {
@@ -417,6 +417,8 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 	}
 	if resp.Session == 0 {
 		c.resetFetchSession(f, now, false)
+	} else if s.hasPausedPartitions {
+		s.removeSuspendedPartitions(len(requests[f.broker]) > 0)
 	}
 	chans.Notify(c.wakeDelivery)
 }

@@ -17,6 +17,9 @@ import (
 // and so never pays for the batches that fitsFullBuffer rejects.
 const fullBufferDelay = 20 * time.Millisecond
 
+// maxBurstBytes is how much a response may leave unread of a live partition, for lack of space.
+const maxBurstBytes = 64 << 10
+
 // A backlogQueue holds the partitions that wait to fetch their backlog from one leader, in FIFO
 // order. An entry is stale if the partition's waitsIn does not point to the queue.
 type backlogQueue struct {
@@ -55,9 +58,10 @@ func (p *partitionState) estimateBacklog(batches []log.Batch, end log.Offset) {
 	}
 	size, next := totalSize(batches), batches[len(batches)-1].Next()
 	p.batchBytes = size / len(batches)
-	if next < end {
-		bytesPerOffset := float64(size) / float64(max(next-batches[0].First(), 1))
-		p.backlogBytes = 1 + int(min(bytesPerOffset*float64(end-next), 1<<30))
+	bytesPerOffset := float64(size) / float64(max(next-batches[0].First(), 1))
+	bytesLeft := bytesPerOffset * float64(end-next)
+	if end-next > maxBurstRecords || bytesLeft > maxBurstBytes {
+		p.backlogBytes = 1 + int(min(bytesLeft, 1<<30))
 	}
 }
 
@@ -159,4 +163,34 @@ func (c *Consumer) admitBatches(f *fetchRequest, p *partitionState, batches []lo
 		q.largestBatch = max(q.largestBatch, p.batchBytes)
 	}
 	return batches
+}
+
+// fetchResumed requests the records of the resumed partitions that have neither a buffer nor a backlog. It
+// does not leave that to run, because an application may pause them again right after its next Poll.
+func (c *Consumer) fetchResumed(partitions []TopicPartition) {
+	if c.queueResumed(partitions) {
+		defer c.goroutines.Done()
+		c.sendQueuedFetches()
+	}
+}
+
+// queueResumed reports whether it has queued a partition. If so, Close waits for the caller.
+func (c *Consumer) queueResumed(partitions []TopicPartition) (queued bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closing {
+		return false
+	}
+	for _, tp := range partitions {
+		p := c.findPartition(tp)
+		if p != nil && len(p.buffer) == 0 && p.backlogBytes == 0 && !p.fetchPending() {
+			c.fetch.queue.push(p)
+			queued = true
+		}
+	}
+	if queued {
+		c.fetch.blockedUntil = time.Now() // the fullBufferDelay could outlast the resumption
+		c.goroutines.Add(1)
+	}
+	return queued
 }

@@ -22,6 +22,7 @@ type fetchSession struct {
 
 	pendingPartitions   map[partition.ID]*partitionState // requested partitions that await a response
 	forgottenPartitions []partition.ID                   // partitions that the next request removes from the session
+	hasPausedPartitions bool                             // see removeSuspendedPartitions
 }
 
 func newFetchSession() *fetchSession {
@@ -44,10 +45,16 @@ func (s *fetchSession) removePartition(p *partitionState) {
 	p.pendingFetchSession = nil
 }
 
-// removeSuspendedPartitions removes all suspended partitions from the session.
-func (s *fetchSession) removeSuspendedPartitions() {
+// removeSuspendedPartitions removes the suspended partitions from the session. While a request is in
+// flight, the paused ones without a backlog stay. An application that pauses for each of its batches
+// would otherwise discard all their responses.
+func (s *fetchSession) removeSuspendedPartitions(inFlight bool) {
+	s.hasPausedPartitions = false
 	for _, p := range s.pendingPartitions {
-		if p.suspended() {
+		switch {
+		case inFlight && p.paused && !p.removed && p.backlogBytes == 0:
+			s.hasPausedPartitions = true
+		case p.suspended():
 			s.removePartition(p)
 		}
 	}

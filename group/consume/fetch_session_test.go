@@ -42,7 +42,7 @@ func TestFetchSessionIgnoresStaleResponses(t *testing.T) {
 		"the partition was removed":                  {func(s *fetchSession, p *partitionState) { s.removePartition(p) }, 1, false},
 		"the partition is paused": {func(s *fetchSession, p *partitionState) {
 			p.paused = true
-			s.removeSuspendedPartitions()
+			s.removeSuspendedPartitions(false)
 		}, 1, false},
 		"the partition's state was replaced":     {func(s *fetchSession, _ *partitionState) { sent(s, &partitionState{id: testPartitionID(0)}) }, 1, false},
 		"the partition already got its response": {func(s *fetchSession, _ *partitionState) { s.takePendingPartition(0, testPartitionID(0)) }, 1, false},

@@ -77,6 +77,7 @@ type partitionState struct {
 
 	inFetchQueue      bool
 	inLiveQueue       [liveClasses]bool
+	wasBacklog        bool // when it was last queued for a turn, so its last records are no burst
 	inBacklogQueue    bool
 	inPassedOverQueue bool
 	waitsIn           *backlogQueue // of the leader from which p waits to fetch its backlog, or nil

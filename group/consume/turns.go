@@ -15,17 +15,20 @@ const (
 	// liveClasses is the number of size classes of live partitions. The first is for up to
 	// minTurnRecords records, and each further one for twice as many.
 	liveClasses = 13
+	// maxBurstRecords is the size up to which a partition is live, even if it needs several turns.
+	maxBurstRecords = 256
 	// turnBytesPerRecord is the average size above which records shorten the turn of a backlog.
 	turnBytesPerRecord = 16 << 10
 )
 
 // A turnScheduler decides which partition delivers next. A turn is a number of records, however they
-// are batched. A partition is live if one turn takes it to the end of its log, and has a backlog
-// otherwise. Every live partition gets a turn, and then the next backlog gets one. So a live partition
-// waits for one turn of a backlog, however many there are, and the backlogs have equal shares.
+// are batched. A partition is live if one turn takes it to the end of its log, or if it has only a
+// burst of new records. Otherwise it has a backlog. Every live partition gets a turn, and then the
+// next backlog gets one. So a live partition waits for one turn of a backlog, however many there are,
+// and the backlogs have equal shares.
 //
-// A large Poll makes small backlogs live too, so the same rule holds between the size classes of live
-// partitions: every partition of a class gets a turn, and then one of a larger class gets one.
+// Small backlogs count as live, above all for a large Poll, so the same rule holds between the size classes
+// of live partitions: every partition of a class gets a turn, and then one of a larger class gets one.
 type turnScheduler struct {
 	live        [liveClasses]liveClass // a partition whose size has changed may be in several queues
 	backlogs    partitionQueue
@@ -61,7 +64,12 @@ func (s *turnScheduler) setReadSize(records int) {
 }
 
 func (s *turnScheduler) isLive(p *partitionState) bool {
-	return p.backlogBytes == 0 && int64(p.fetchOffset-p.nextOffset) <= int64(s.turnRecords)
+	return p.endsWithin(s.turnRecords) || (!p.wasBacklog && p.endsWithin(maxBurstRecords))
+}
+
+// endsWithin reports whether p has fetched its whole log, and has at most so many records to deliver.
+func (p *partitionState) endsWithin(records int) bool {
+	return p.backlogBytes == 0 && int64(p.fetchOffset-p.nextOffset) <= int64(records)
 }
 
 // add queues p if it has records to deliver, and reports whether it was not waiting for a turn yet.
@@ -70,12 +78,14 @@ func (s *turnScheduler) add(p *partitionState) bool {
 	case p == s.current || !p.hasRecordsToDeliver():
 		return false
 	case s.isLive(p):
+		p.wasBacklog = false
 		records := max(p.fetchOffset-p.nextOffset, 1)
 		class := bits.Len(uint(records-1) / minTurnRecords)
 		return s.live[class].push(p)
 	case p.inPassedOverQueue:
 		return false
 	}
+	p.wasBacklog = true
 	return s.backlogs.push(p)
 }
 
@@ -104,7 +114,9 @@ func (s *turnScheduler) startLiveTurn(eligible func(*partitionState) bool) bool 
 		}
 		if class.turnsLeft > 0 && s.startTurn(&class.partitionQueue, &class.partitionQueue, eligible) {
 			class.turnsLeft--
-			s.bytesLeft = math.MaxInt64
+			if s.current.endsWithin(s.turnRecords) {
+				s.bytesLeft = math.MaxInt64
+			}
 			return true
 		}
 		class.turnsLeft = -1
@@ -134,7 +146,7 @@ func (s *turnScheduler) needsBatchMemory(p *partitionState) bool {
 	if p.reader != nil || p.buffer[0].Compression() == log.NoCompression {
 		return false
 	}
-	return !isShortBatch(p.buffer[0]) && !s.isLive(p)
+	return !isShortBatch(p.buffer[0]) && !p.endsWithin(s.turnRecords)
 }
 
 // startTurn gives the turn to the first eligible partition of q, and reports whether there is one. It
