@@ -4,22 +4,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/broker/leftover"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/topics/unfinished"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
 
 // deleteUnusedOffsets deletes offsets of a group that has members. notEmpty is the error that names them.
 func (g *Group) deleteUnusedOffsets(ctx context.Context, ps []Position, deletions []offsets.PartitionCommit, notEmpty error) error {
-	if err := g.checkNoWaitingRecords(ctx, ps, deletions); err != nil {
-		return fmt.Errorf("%w; %w", notEmpty, err)
+	info, err := g.router.DescribeGroup(ctx, g.name)
+	if err != nil {
+		return fmt.Errorf("%w; look for waiting records: %w", notEmpty, err)
 	}
-	err := g.router.DeleteUnusedOffsets(ctx, g.name, deletions)
+	topicOf := make(map[partition.ID]string, len(ps))
+	for i, d := range deletions {
+		topicOf[d.ID] = ps[i].Topic
+	}
+	if err := g.checkNoWaitingRecords(ctx, info, topicOf); err != nil {
+		return fmt.Errorf("%w; %w", ErrGroupNotEmpty, err)
+	}
+	err = g.router.DeleteUnusedOffsets(ctx, g.name, deletions)
 	if errors.Is(err, ErrUnknownGroup) { // the response of a share group
 		return notEmpty
 	}
@@ -27,22 +37,42 @@ func (g *Group) deleteUnusedOffsets(ctx context.Context, ps []Position, deletion
 }
 
 // checkNoWaitingRecords fails if the group's handlers keep records that depend on its offsets in the
-// topics of ps.
-func (g *Group) checkNoWaitingRecords(ctx context.Context, ps []Position, deletions []offsets.PartitionCommit) error {
-	var names []string
-	for _, p := range ps {
-		names = append(names, topics.WaitTopic(g.name, p.Topic))
-		if _, role := topics.ParseName(p.Topic); role.OfProcess() || group.IsRequeueTopic(g.name, p.Topic) {
-			names = append(names, p.Topic)
+// partitions of topicOf. They keep them in topics of their own, and in the metadata of the commits.
+func (g *Group) checkNoWaitingRecords(ctx context.Context, info group.Info, topicOf map[partition.ID]string) error {
+	hasMetadata := false
+	for _, c := range info.Commits {
+		topic, deleted := topicOf[c.ID]
+		if !deleted {
+			continue
+		}
+		if unfinished.Count(c.Commit.Offset, c.Commit.Metadata) > 0 {
+			return waitingRecordsError(topic)
+		}
+		hasMetadata = hasMetadata || c.Commit.Metadata != ""
+	}
+	return g.checkEmptyQueues(ctx, topicOf, hasMetadata)
+}
+
+func waitingRecordsError(topic string) error {
+	return fmt.Errorf("topic %q has waiting records; let a handler of the topic finish them, or stop the group", topic)
+}
+
+// checkEmptyQueues fails if a topic of the group's handlers holds records that depend on the offsets.
+// It skips those that it may not read, unless a commit has metadata, as any with a wait log does.
+func (g *Group) checkEmptyQueues(ctx context.Context, topicOf map[partition.ID]string, hasMetadata bool) error {
+	sources := make(map[string]string) // by the name of the queue
+	for _, topic := range topicOf {
+		sources[topics.WaitTopic(g.name, topic)] = topic
+		if _, role := topics.ParseName(topic); role.OfProcess() || group.IsRequeueTopic(g.name, topic) {
+			sources[topic] = topic
 		}
 	}
-	slices.Sort(names)
-	return parallel.Do(ctx, slices.Compact(names), func(ctx context.Context, name string) error {
+	return parallel.Do(ctx, slices.Sorted(maps.Keys(sources)), func(ctx context.Context, name string) error {
 		t, err := g.router.Find(ctx, name)
 		if errors.Is(err, ErrUnknownTopic) {
 			return nil
 		}
-		if errors.Is(err, ErrDenied) && !g.mayHaveMetadata(ctx, deletions) { // the ACLs do not reveal whether it exists
+		if errors.Is(err, ErrDenied) && !hasMetadata { // the ACLs do not reveal whether it exists
 			return nil
 		}
 		var occupied string
@@ -53,20 +83,8 @@ func (g *Group) checkNoWaitingRecords(ctx context.Context, ps []Position, deleti
 			return fmt.Errorf("look for waiting records: %w", err)
 		}
 		if occupied != "" {
-			return fmt.Errorf("topic %q has waiting records; let handlers finish them, or delete that topic", name)
+			return waitingRecordsError(sources[name])
 		}
 		return nil
 	})
-}
-
-// mayHaveMetadata reports whether one of the commits to delete has metadata, as those of handlers with
-// waiting records do.
-func (g *Group) mayHaveMetadata(ctx context.Context, deletions []offsets.PartitionCommit) bool {
-	req := offsets.FetchRequest{Group: g.name, MemberEpoch: offsets.NoMember}
-	for _, d := range deletions {
-		req.Partitions = append(req.Partitions, d.ID)
-	}
-	resp, err := g.router.FetchOffsets(ctx, req)
-	hasMetadata := func(c offsets.FetchAnswer) bool { return c.Commit.Metadata != "" }
-	return err != nil || resp.Code != partition.OK || slices.ContainsFunc(resp.Partitions, hasMetadata)
 }

@@ -36,6 +36,11 @@ func TestDeleteOffsetsOfRunningGroupAsks(t *testing.T) {
 }
 
 func TestDeleteOffsetsOfStoppedGroupWarnsOfWaitingRecords(t *testing.T) {
+	t.Run("in the wait log", func(t *testing.T) { requireWarningOfWaitingRecord(t, time.Hour) })
+	t.Run("in the commit", func(t *testing.T) { requireWarningOfWaitingRecord(t, 20*time.Second) })
+}
+
+func requireWarningOfWaitingRecord(t *testing.T, delay time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, cli := startVirtualCluster(t, 1)
 		cli.mustRun("topic create orders")
@@ -44,9 +49,9 @@ func TestDeleteOffsetsOfStoppedGroupWarnsOfWaitingRecords(t *testing.T) {
 		_, err = producer.Send(t.Context(), samsa.Record{Topic: "orders"})
 		require.NoError(t, err)
 		require.NoError(t, producer.Close())
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		postpone := func(context.Context, samsa.Record) error { return handle.Later(time.Hour, errors.New("not yet")) }
+		postpone := func(context.Context, samsa.Record) error { return handle.Later(delay, errors.New("not yet")) }
 		require.NoError(t, handle.Run(ctx, cluster.Client(), handle.Config{Group: "mail", Topics: []string{"orders"}}, postpone))
 
 		cli.requireExit(2, "the handlers have 1 waiting record there", "group delete-offsets mail orders")

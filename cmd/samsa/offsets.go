@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/topics/unfinished"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/service/handle/window"
 )
 
 func resetGroup(f *flagSet) func(*invocation) error {
@@ -164,9 +164,8 @@ func (c *invocation) checkDeletions(info samsa.GroupInfo, deletions []samsa.Posi
 	}
 	waiting := 0
 	for _, p := range info.Partitions {
-		checkpoint := window.ParseCommit(samsa.Position{Offset: p.Committed, Metadata: p.Metadata}).Checkpoint
-		if checkpoint != nil && deleted[p.TopicPartition] {
-			waiting += checkpoint.Waiting
+		if deleted[p.TopicPartition] {
+			waiting += unfinished.Count(p.Committed, p.Metadata)
 		}
 	}
 	if waiting > 0 && len(info.Members) == 0 {

@@ -56,13 +56,25 @@ func TestOffsetsOfWaitingRecordsAreNotDeleted(t *testing.T) {
 		stop := f.handle("rides", nil)
 		err := f.group.Commit(f.Context(), deletion("orders"))
 		require.ErrorIs(f, err, samsa.ErrGroupNotEmpty)
-		require.ErrorContains(f, err, topics.WaitTopic("mail", "orders"))
+		require.ErrorContains(f, err, `topic "orders" has waiting records`)
 		stop()
 
 		time.Sleep(time.Minute)
 		f.handle("orders", nil)()
 		f.handle("rides", nil)
 		require.NoError(f, f.group.Commit(f.Context(), deletion("orders")), "the record is finished")
+	})
+}
+
+func TestOffsetsOfJobsThatTheCommitOmitsAreNotDeleted(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.create("orders", 1)
+		f.create("rides", 1)
+		f.fill("orders")
+		f.handle("orders", handle.Later(time.Hour, errors.New("not yet")))()
+		require.NoError(f, f.group.Reset(f.Context(), samsa.StartLatest, "orders"))
+		f.handle("rides", nil)
+		require.ErrorContains(f, f.group.Commit(f.Context(), deletion("orders")), `topic "orders" has waiting records`)
 	})
 }
 

@@ -51,6 +51,8 @@ func TestHiddenWaitTopicKeepsOnlyOffsetsOfHandlers(t *testing.T) {
 		}
 		f.fill("orders")
 		f.handle("orders", handle.Later(time.Hour, errors.New("not yet")))()
+		time.Sleep(time.Hour)
+		f.handle("orders", nil)() // the commit has a checkpoint, but counts no job
 		f.consume(samsa.StartEarliest, "rides")()
 		f.client = f.cluster.Broker(1).Client() // not subject to the ACLs
 		f.consume(samsa.StartEarliest, "news")
