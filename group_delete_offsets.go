@@ -26,6 +26,9 @@ func (g *Group) deleteUnusedOffsets(ctx context.Context, ps []Position, deletion
 	for i, d := range deletions {
 		topicOf[d.ID] = ps[i].Topic
 	}
+	if err := checkUnassigned(info.Members, ps, deletions); err != nil {
+		return fmt.Errorf("%w; %w", notEmpty, err)
+	}
 	if err := g.checkNoWaitingRecords(ctx, info, topicOf); err != nil {
 		return fmt.Errorf("%w; %w", ErrGroupNotEmpty, err)
 	}
@@ -34,6 +37,23 @@ func (g *Group) deleteUnusedOffsets(ctx context.Context, ps []Position, deletion
 		return notEmpty
 	}
 	return err
+}
+
+// checkUnassigned fails if a member holds a partition of one of the topics. The coordinator checks
+// that too, but by then the member may have left, with a last commit that has waiting records.
+func checkUnassigned(members []group.MemberInfo, ps []Position, deletions []offsets.PartitionCommit) error {
+	names := make(map[partition.UUID]string)
+	for i, d := range deletions {
+		names[d.ID.Topic] = ps[i].Topic
+	}
+	for _, m := range members {
+		for _, id := range slices.Concat(m.Assigned, m.Revoking) {
+			if name, ok := names[id.Topic]; ok {
+				return fmt.Errorf("%s reads topic %q", m.ID, name)
+			}
+		}
+	}
+	return nil
 }
 
 // checkNoWaitingRecords fails if the group's handlers keep records that depend on its offsets in the

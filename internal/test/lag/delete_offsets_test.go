@@ -30,7 +30,9 @@ func TestRunningGroupForgetsTopicThatItNoLongerReads(t *testing.T) {
 
 		rewind := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}}
 		require.ErrorIs(f, f.group.Commit(f.Context(), rewind), samsa.ErrGroupNotEmpty)
-		require.ErrorIs(f, f.group.Commit(f.Context(), deletion("orders"), deletion("tenant-1")), samsa.ErrGroupNotEmpty)
+		err := f.group.Commit(f.Context(), deletion("orders"), deletion("tenant-1"))
+		require.ErrorIs(f, err, samsa.ErrGroupNotEmpty)
+		require.ErrorContains(f, err, `reads topic "tenant-1"`)
 		require.ErrorIs(f, f.group.Delete(f.Context()), samsa.ErrGroupNotEmpty)
 		f.requireLag(map[string]int{"orders": 1, "tenant-1": 0})
 
