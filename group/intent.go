@@ -4,14 +4,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Members resolve their patterns themselves, and subscribe to names. They also report the patterns,
 // and the coordinator stores them, so that it knows which new topics a stopped group will read.
+// It stores the other names too, but only while the group has no members.
 
 const (
-	// maxPatternBytes limits the patterns of a member and of a group. Further ones are ignored.
+	// maxPatternBytes limits the patterns of a member, and the patterns and names of a group. Further
+	// ones are ignored.
 	maxPatternBytes = 16 << 10
 
 	// shutdownGap is the longest time between two departures that count as one shutdown of the group.
@@ -21,12 +25,19 @@ const (
 
 // An intent says how members treat partitions that do not exist yet.
 type intent struct {
-	patterns  []string // sorted
-	startTime int64    // see HeartbeatRequest.StartTime
+	patterns  []string     // sorted
+	startTime int64        // see HeartbeatRequest.StartTime
+	named     []namedTopic // sorted; set when a member of the group departs
+}
+
+// A namedTopic is a subscription that no pattern covers.
+type namedTopic struct {
+	name    string
+	started partition.UUID // the topic of that name in which the group had commits, or zero
 }
 
 func (a intent) equal(b intent) bool {
-	return a.startTime == b.startTime && slices.Equal(a.patterns, b.patterns)
+	return a.startTime == b.startTime && slices.Equal(a.patterns, b.patterns) && slices.Equal(a.named, b.named)
 }
 
 // intentRecord stores the intent of a group, unless that is zero. Releases up to 0.7.0 skip it, so
@@ -46,10 +57,21 @@ func (rec intentRecord) encodeFields(w *wire.Writer) {
 	rec.epoch.encodeFields(w)
 	encodeStrings(w, rec.patterns)
 	w.Int64(rec.startTime)
+	w.Count(len(rec.named))
+	for _, t := range rec.named {
+		w.String(t.name)
+		w.ID(t.started)
+	}
 }
 
 func decodeIntentRecord(r *wire.Reader) intentRecord {
-	return intentRecord{decodeEpochRecord(r), intent{decodeStrings(r, maxTopics), r.Int64()}}
+	rec := intentRecord{epoch: decodeEpochRecord(r)}
+	rec.patterns = decodeStrings(r, maxTopics)
+	rec.startTime = r.Int64()
+	for range r.Count(maxTopics, len(partition.UUID{})) {
+		rec.named = append(rec.named, namedTopic{r.String(maxDecodedNameBytes), r.ID()})
+	}
+	return rec
 }
 
 // intentState is the part of a Coordinator that this file maintains.
@@ -85,12 +107,43 @@ func (c *Coordinator) intentOfMembers() (all intent) {
 	return all
 }
 
+// namedTopics returns the members' other subscriptions, as far as they fit beside the patterns.
+func (c *Coordinator) namedTopics(patterns []string) (named []namedTopic) {
+	committed := make(map[partition.UUID]bool)
+	for _, commit := range c.commits.Lookup(c.group, nil) {
+		committed[commit.ID.Topic] = true
+	}
+	started := make(map[string]partition.UUID)
+	for _, t := range c.topics {
+		if committed[t.ID] {
+			started[t.Name] = t.ID
+		}
+	}
+	bytes := 0
+	for _, pattern := range patterns {
+		bytes += listEntryBytes + len(pattern)
+	}
+	matches := topics.Matcher(patterns)
+	for _, name := range c.cachedMemberSummary().topics {
+		if matches(name) {
+			continue
+		}
+		bytes += listEntryBytes + len(name) + len(partition.UUID{})
+		if bytes > maxPatternBytes {
+			break
+		}
+		named = append(named, namedTopic{name, started[name]})
+	}
+	return named
+}
+
 // updateIntent applies the intent in an accepted heartbeat.
 func (c *Coordinator) updateIntent(m *member, r *HeartbeatRequest) {
-	reported := intent{normalizePatterns(r.Patterns), r.StartTime}
+	reported := intent{patterns: normalizePatterns(r.Patterns), startTime: r.StartTime}
 	if r.Epoch == Join || !reported.equal(m.intent) {
 		m.intent = reported
 		c.intent.current = c.intentOfMembers()
+		c.intent.lastDeparture = time.Time{} // the next departure begins a shutdown
 	}
 }
 
@@ -99,6 +152,7 @@ func (c *Coordinator) updateIntent(m *member, r *HeartbeatRequest) {
 func (c *Coordinator) noteDeparture() {
 	if c.now.Sub(c.intent.lastDeparture) > shutdownGap {
 		c.intent.current = c.intentOfMembers()
+		c.intent.current.named = c.namedTopics(c.intent.current.patterns)
 	}
 	c.intent.lastDeparture = c.now
 }
@@ -121,9 +175,12 @@ func (c *Coordinator) storeIntent() {
 	if c.groupEpoch == 0 { // the group has been deleted
 		c.intent.current = intent{}
 	}
-	var rec intentRecord
-	if !c.intent.current.equal(intent{}) {
-		rec = intentRecord{c.epochRecord(), c.intent.current}
+	rec := intentRecord{intent: c.intent.current}
+	if len(c.members) > 0 { // their own records have the names
+		rec.named = nil
+	}
+	if !rec.equal(intent{}) {
+		rec.epoch = c.epochRecord()
 	}
 	if rec.epoch != c.intent.stored.epoch || !rec.equal(c.intent.stored.intent) {
 		c.writeRecord(rec)
@@ -134,10 +191,14 @@ func (c *Coordinator) epochRecord() EpochRecord {
 	return EpochRecord{Epoch: c.groupEpoch, Changed: c.epochChangedMs}
 }
 
-// dormantPatterns returns the group's patterns, unless a running member resolves its own.
-func (c *Coordinator) dormantPatterns() []string {
+// dormantIntent returns the group's intent, unless a running member finds new topics itself.
+func (c *Coordinator) dormantIntent() intent {
 	if slices.ContainsFunc(c.memberIDs, func(id string) bool { return !c.members[id].options.Away }) {
-		return nil
+		return intent{}
 	}
-	return c.intent.current.patterns
+	dormant := c.intent.current
+	if len(c.members) > 0 {
+		dormant.named = c.namedTopics(dormant.patterns)
+	}
+	return dormant
 }

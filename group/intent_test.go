@@ -26,20 +26,20 @@ func TestStoppedGroupKeepsPatternsOfItsShutdown(t *testing.T) {
 	s.joinWithPattern("x", "old-*")
 	s.joinWithPattern("y", "eu-*")
 	s.joinWithPattern("z", "us-*")
-	require.Empty(t, s.coordinator.dormantPatterns(), "running members resolve their own")
+	require.Empty(t, s.coordinator.dormantIntent().patterns, "running members resolve their own")
 	s.leaveGroup("x")
 	s.advanceClock(shutdownGap + time.Second)
 	s.leaveGroup("y")
 	s.advanceClock(time.Second)
 	s.leaveGroup("z")
-	require.Equal(t, []string{"eu-*", "us-*"}, s.coordinator.dormantPatterns())
+	require.Equal(t, []string{"eu-*", "us-*"}, s.coordinator.dormantIntent().patterns)
 	s.reloadCoordinator()
-	require.Equal(t, []string{"eu-*", "us-*"}, s.coordinator.dormantPatterns())
+	require.Equal(t, []string{"eu-*", "us-*"}, s.coordinator.dormantIntent().patterns)
 
 	s.join("x", "a")
 	s.leaveGroup("x")
 	s.reloadCoordinator()
-	require.Empty(t, s.coordinator.dormantPatterns(), "the next deploy has no pattern")
+	require.Empty(t, s.coordinator.dormantIntent().patterns, "the next deploy has no pattern")
 }
 
 func TestPatternsSurviveCrashOfMemberAndCoordinator(t *testing.T) {
@@ -47,7 +47,7 @@ func TestPatternsSurviveCrashOfMemberAndCoordinator(t *testing.T) {
 	s.joinWithPattern("x", "eu-*")
 	s.reloadCoordinator()
 	s.advanceClock(2 * time.Hour)
-	require.Equal(t, []string{"eu-*"}, s.coordinator.dormantPatterns())
+	require.Equal(t, []string{"eu-*"}, s.coordinator.dormantIntent().patterns)
 
 	s.deleteCommits("", offsets.NoMember, "")
 	require.Equal(t, intentRecord{}, s.records[len(s.records)-1], "deleted with the group")
@@ -67,16 +67,16 @@ func TestPatternsAreDiscardedAfterRebalanceByEarlierRelease(t *testing.T) {
 	s.join("y", "a")
 	s.leaveGroup("y")
 
-	s.records = append(skipped, s.records...)
+	s.records = append(skipped, slices.DeleteFunc(s.records, isIntent)...)
 	s.reloadCoordinator()
-	require.Empty(t, s.coordinator.dormantPatterns())
+	require.Empty(t, s.coordinator.dormantIntent().patterns)
 	require.Equal(t, intentRecord{}, s.records[len(s.records)-1])
 }
 
 // Never edit the golden file: a change of format needs a new value version.
 func TestIntentRecordsMatchGoldenFile(t *testing.T) {
 	var encoded strings.Builder
-	for _, rec := range []intentRecord{{EpochRecord{Epoch: 3, Changed: 4}, intent{[]string{"a*"}, 5}}, {}} {
+	for _, rec := range []intentRecord{{EpochRecord{Epoch: 3, Changed: 4}, intent{[]string{"a*"}, 5, []namedTopic{{"b", [16]byte{6}}}}}, {}} {
 		key, value := EncodeRecord("g", rec)
 		fmt.Fprintf(&encoded, "%x:%x\n", key, value)
 		_, decoded, err := DecodeRecord(key, value)

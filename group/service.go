@@ -325,12 +325,12 @@ func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
 		if c := t.coordinator(s.cfg.Config, group, false); c != nil && !c.Gone() {
 			info := c.Info()
 			c.describeDownMembers(&info, s.meta.Brokers(), time.Now())
-			t.sequencer.Reply(token, description{DescribeResponse{Info: info}, c.dormantPatterns()})
+			t.sequencer.Reply(token, description{DescribeResponse{Info: info}, c.dormantIntent()})
 			return
 		}
 		t.sequencer.Reply(token, errorResponse(partition.UnknownGroup))
 	})
-	d.Info.Unstarted = s.unstartedPartitions(&d.Info, d.dormantPatterns)
+	d.Info.Unstarted = s.unstartedPartitions(&d.Info, d.dormant)
 	return d.DescribeResponse
 }
 

@@ -14,11 +14,11 @@ import (
 // A description is the reply of the task that serves [Service.Describe].
 type description struct {
 	DescribeResponse
-	dormantPatterns []string
+	dormant intent
 }
 
 // unstartedPartitions returns [Info.Unstarted]. It may visit all topics, so it does not run in a task.
-func (s *Service) unstartedPartitions(info *Info, patterns []string) (unstarted []partition.ID) {
+func (s *Service) unstartedPartitions(info *Info, dormant intent) (unstarted []partition.ID) {
 	directory, ok := s.meta.(optional.TopicDirectory)
 	if !ok {
 		return nil
@@ -30,15 +30,21 @@ func (s *Service) unstartedPartitions(info *Info, patterns []string) (unstarted 
 	newAfter := make(map[partition.UUID]log.Offset) // a partition that was created later is new to the group
 	for _, c := range info.Commits {
 		if deploy.IsRetired(c.Commit.Metadata) { // another group reads the topic
-			patterns = nil
+			dormant = intent{}
 			continue
 		}
 		committed[c.ID] = true
 		createdAt, _ := s.meta.CreatedAt(c.ID)
 		newAfter[c.ID.Topic] = max(newAfter[c.ID.Topic], createdAt, info.Began)
 	}
-	for _, topic := range s.matchingTopics(directory, patterns) {
+	for _, topic := range s.matchingTopics(directory, dormant.patterns) {
 		newAfter[topic] = info.Began
+	}
+	for _, named := range dormant.named {
+		// If the group had started the topic and has no commit there, its offsets were deleted.
+		if id, _, ok := s.meta.Topic(named.name); ok && id != named.started {
+			newAfter[id] = info.Began
+		}
 	}
 	for topic, after := range newAfter {
 		t, _ := directory.TopicByID(topic)

@@ -1,0 +1,38 @@
+package group
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestNamesAreStoredOnlyWhileGroupHasNoMembers(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	s.join("x", "a")
+	s.commit("x", 1, "a0")
+	s.join("y", "later")
+	s.leaveGroup("y")
+	require.Zero(t, s.coordinator.intent.stored)
+	started := s.coordinator.topics[0].ID
+	s.leaveGroup("x")
+	s.reloadCoordinator()
+	require.Equal(t, []namedTopic{{"a", started}, {name: "later"}}, s.coordinator.dormantIntent().named)
+
+	s.join("x", "a")
+	require.Zero(t, s.coordinator.intent.stored)
+}
+
+func TestNamesShareTheLimitOfPatterns(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	names := []string{"eu-1"}
+	for i := range 1000 {
+		names = append(names, fmt.Sprintf("tenant-%04d", i))
+	}
+	s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: names, Patterns: []string{"eu-*"}})
+	s.leaveGroup("x")
+	stored := s.coordinator.intent.stored
+	require.Equal(t, "tenant-0000", stored.named[0].name, "the pattern covers the first")
+	_, value := EncodeRecord("g", stored)
+	require.Less(t, len(value), maxPatternBytes)
+}
