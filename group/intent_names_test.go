@@ -36,3 +36,12 @@ func TestNamesShareTheLimitOfPatterns(t *testing.T) {
 	_, value := EncodeRecord("g", stored)
 	require.Less(t, len(value), maxPatternBytes)
 }
+
+func TestNamesAreThoseOfTheLatestRun(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	for _, name := range []string{"later", "a"} {
+		s.join("x", name)
+		s.leaveGroup("x")
+		require.Equal(t, []namedTopic{{name: name}}, s.coordinator.dormantIntent().named, "it has no commit")
+	}
+}
