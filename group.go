@@ -29,7 +29,7 @@ type GroupInfo struct {
 	Members  []MemberInfo
 
 	// Partitions are those that are assigned to a member or have a committed offset, and the new ones
-	// that the group will read: added partitions of its topics, and new topics of its patterns.
+	// that the group will read: added partitions of its topics, and new topics of its names and patterns.
 	Partitions []GroupPartition
 }
 

@@ -45,3 +45,12 @@ func TestNamesAreThoseOfTheLatestRun(t *testing.T) {
 		require.Equal(t, []namedTopic{{name: name}}, s.coordinator.dormantIntent().named, "it has no commit")
 	}
 }
+
+func TestNamesOfMembersThatAreAwayCount(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Instance: "i", Topics: []string{"later"}})
+	s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Instance: "i", Epoch: LeaveForNow})
+	s.reloadCoordinator()
+	require.True(t, s.coordinator.members["x"].options.Away)
+	require.Equal(t, []namedTopic{{name: "later"}}, s.coordinator.dormantIntent().named)
+}
