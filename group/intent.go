@@ -179,8 +179,11 @@ func (c *Coordinator) storeIntent() {
 	if len(c.members) > 0 { // their own records have the names
 		rec.named = nil
 	}
-	if !rec.equal(intent{}) {
+	switch {
+	case !rec.equal(intent{}):
 		rec.epoch = c.epochRecord()
+	case c.groupEpoch != 0 && c.intent.stored.epoch != c.epochRecord():
+		return // a load ignores the stored record, so its tombstone can wait until the group is deleted
 	}
 	if rec.epoch != c.intent.stored.epoch || !rec.equal(c.intent.stored.intent) {
 		c.writeRecord(rec)

@@ -68,8 +68,13 @@ func TestPatternsAreDiscardedAfterRebalanceByEarlierRelease(t *testing.T) {
 	s.leaveGroup("y")
 
 	s.records = append(skipped, slices.DeleteFunc(s.records, isIntent)...)
+	stored := len(s.records)
 	s.reloadCoordinator()
 	require.Empty(t, s.coordinator.dormantIntent().patterns)
+	require.Len(t, s.records, stored, "a load writes nothing")
+
+	s.records = skipped // the earlier release has deleted the group
+	s.reloadCoordinator()
 	require.Equal(t, intentRecord{}, s.records[len(s.records)-1])
 }
 
