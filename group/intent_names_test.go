@@ -20,7 +20,8 @@ func TestNamesAreStoredOnlyWhileGroupHasNoMembers(t *testing.T) {
 	require.Equal(t, []namedTopic{{"a", started}, {name: "later"}}, s.coordinator.dormantIntent().named)
 
 	s.join("x", "a")
-	require.Zero(t, s.coordinator.intent.stored)
+	s.reloadCoordinator()
+	require.Zero(t, s.coordinator.intent.current, "the join has outdated the stored names")
 }
 
 func TestNamesShareTheLimitOfPatterns(t *testing.T) {
