@@ -20,16 +20,7 @@ func TestBacklogsSmallerThanPollDoNotDelayLivePartition(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 14*time.Second)
 			defer cancel()
 			const sends = 50
-			sent := make(chan time.Time, sends*recordsPerSend)
-			go func() {
-				for range sends {
-					time.Sleep(97 * time.Millisecond)
-					for range recordsPerSend {
-						sent <- time.Now()
-					}
-					f.appendRecords(testPartitionID(0), recordsPerSend)
-				}
-			}()
+			sent := sendLive(f, sends, recordsPerSend)
 			received := 0
 			consumeInOrder(ctx, t, c, pollSize, func(rec Record) {
 				if rec.Partition == 0 {
