@@ -503,6 +503,7 @@ func (b *brokerCore) stopComponents(ctx context.Context) {
 	b.client.close()
 	b.replicaNode.FinishInitialCleanup(ctx)
 	b.replicaNode.ScrubCoordinatorLogs(ctx)
+	b.server.Close()
 	b.cancel()
 	<-b.goroutinesExited
 	<-b.done

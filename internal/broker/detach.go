@@ -29,7 +29,8 @@ const (
 // mayBlockOnDisk reports whether the handler of a request may call the disk on its own goroutine.
 func mayBlockOnDisk(kind transport.Kind) bool {
 	switch kind {
-	case protocol.Produce.Kind, protocol.ProduceIf.Kind, protocol.MarkTransaction.Kind: // the node leaves these to a worker
+	case protocol.Produce.Kind, protocol.ProduceIf.Kind, protocol.ProduceMany.Kind, protocol.AwaitProduce.Kind,
+		protocol.MarkTransaction.Kind: // the node leaves these to a worker
 		return false
 	case protocol.Metadata.Kind, protocol.SyncMetadata.Kind, protocol.Ping.Kind, protocol.BrokerStatus.Kind, protocol.Envelope.Kind:
 		return false

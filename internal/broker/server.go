@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/internal/broker/leftover"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/identity"
+	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/node"
@@ -53,6 +54,8 @@ type Server struct {
 	router       *cluster.Router // the router of the broker's own client; set by Start
 	started      chan struct{}   // closed by Start
 
+	sharedRequests *multiproduce.Leader
+
 	clientAuthorizer   authorizerFunc // newAuthorizer, bound once to save an allocation per request
 	topicCreationHolds atomic.Int32   // see HoldTopicCreation
 	abandonedRequests  atomic.Int32   // see serveDetached
@@ -70,6 +73,7 @@ func NewServer(cfg Config) *Server {
 		started:      make(chan struct{}),
 	}
 	s.clientAuthorizer = s.newAuthorizer
+	s.sharedRequests = multiproduce.NewLeader(cfg.Node)
 	for _, r := range s.allRoutes() {
 		s.routes[r.kind()] = r
 	}
@@ -81,6 +85,9 @@ func (s *Server) Start(router *cluster.Router) {
 	s.router = router
 	close(s.started)
 }
+
+// Close cancels the work that has outlived its request.
+func (s *Server) Close() { s.sharedRequests.Close() }
 
 // Join attaches the broker to a transport. It must precede Start.
 func (s *Server) Join(t transport.Transport, logger *slog.Logger) error {

@@ -14,6 +14,7 @@ import (
 // policy (see policy.go) and its handler.
 func (s *Server) allRoutes() []requestRoute {
 	node, groups := s.cfg.Node, s.cfg.Groups
+	produce := newRouteWithData(protocol.Produce, authorizeProduce, s.handleProduce)
 	return []requestRoute{
 		// A client cannot find any broker without these three, so they need no permission.
 		metadataRoute{node, newRoute(protocol.Metadata, s.authorizeMetadata, node.HandleMetadata).withResponseFilter(filterMetadata)},
@@ -23,7 +24,9 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.BrokerStatus, authorizeBrokerStatus, s.handleBrokerStatus).withResponseFilter(filterBrokerStatus),
 		newRoute(protocol.ReportBackup, authorizeReportBackup, s.handleReportBackup),
 
-		newRouteWithData(protocol.Produce, authorizeProduce, s.handleProduce),
+		produce,
+		produceManyRoute{s, produce},
+		newRoute(protocol.AwaitProduce, allowAnyone, s.sharedRequests.Await), // the ticket proves the permission
 		newRouteWithData(protocol.ProduceIf, authorizeProduceIf, s.handleProduceIf),
 		newRouteWithData(protocol.Read, authorizeRead, s.handleFetch).withResponseFilter(filterReadResponse),
 		newRouteWithData(protocol.ReadSession, authorizeReadSession, s.handleSessionFetch).withResponseFilter(filterSessionResponse),

@@ -19,17 +19,12 @@ func (r *Router) Read(ctx context.Context, from partition.BrokerID, req partitio
 		return r.readWithoutSession(ctx, from, req)
 	}
 	b, _ := r.View.Broker(from)
-	r.mu.Lock()
-	rejectedEpoch, found := r.brokersWithoutFetchSessions[from]
-	r.mu.Unlock()
-	if !found || rejectedEpoch != b.Epoch {
+	if !r.withoutFetchSessions.contains(from, b.Epoch) {
 		resp, data, err := r.readSession(ctx, from, req)
 		if !errors.Is(err, transport.ErrUnknownKind) {
 			return resp, data, err
 		}
-		r.mu.Lock()
-		r.brokersWithoutFetchSessions[from] = b.Epoch
-		r.mu.Unlock()
+		r.withoutFetchSessions.add(from, b.Epoch)
 	}
 	if req.Epoch > 0 {
 		return partition.SessionResponse{Lost: true}, nil, nil

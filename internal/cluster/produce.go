@@ -61,21 +61,23 @@ func (r *Router) StartProduce(ctx context.Context, st partition.State, req parti
 	if awaitAcks == nil {
 		return resp, nil, err == nil
 	}
-	return resp, func(ctx context.Context) partition.Code { return r.awaitLocalAcks(ctx, stillLeader, awaitAcks) }, true
+	return resp, func(ctx context.Context) (code partition.Code) {
+		r.trackWait(ctx, r.LocalBroker, stillLeader, func(ctx context.Context) { code = awaitAcks(ctx) })
+		return code
+	}, true
 }
 
-// awaitLocalAcks calls awaitAcks as a call in flight, which ends if the leader changes or the router is closed.
-func (r *Router) awaitLocalAcks(ctx context.Context, stillLeader func() bool, awaitAcks func(context.Context) partition.Code) (code partition.Code) {
-	refused := r.trackCall(ctx, r.LocalBroker, stillLeader, func(ctx context.Context, _ partition.Broker) error {
-		code = awaitAcks(ctx)
+// trackWait calls wait once, as a call in flight, which ends if the leader changes or the router is closed.
+func (r *Router) trackWait(ctx context.Context, leader partition.BrokerID, stillLeader func() bool, wait func(context.Context)) {
+	refused := r.trackCall(ctx, leader, stillLeader, func(ctx context.Context, _ partition.Broker) error {
+		wait(ctx)
 		return nil
 	})
 	if refused != nil { // take the result if it has arrived, and otherwise withdraw the request
 		ctx, cancel := context.WithCancel(ctx)
 		cancel()
-		return awaitAcks(ctx)
+		wait(ctx)
 	}
-	return code
 }
 
 // sendBatch sends a batch to the partition's leader. If the leader is the client's own broker, that

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa/group/consume"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
@@ -20,16 +19,21 @@ import (
 type ProducerRouter struct {
 	*Router
 
+	senders   map[partition.BrokerID]*leaderSender // owned by the producer's dispatcher
+	collected []*sharedRequest                     // since the last call of SendRequests; also owned by it
+
 	mu             sync.Mutex
 	unacknowledged map[partition.ID]struct{} // the partitions whose latest request is in flight or may be retried
 }
 
 // ForProducer returns the cluster for a new producer.
 func (r *Router) ForProducer() *ProducerRouter {
-	return &ProducerRouter{Router: r, unacknowledged: make(map[partition.ID]struct{})}
+	return &ProducerRouter{
+		Router:         r,
+		senders:        make(map[partition.BrokerID]*leaderSender),
+		unacknowledged: make(map[partition.ID]struct{}),
+	}
 }
-
-var _ optional.BufferedAppender = (*ProducerRouter)(nil)
 
 // Produce implements [produce.Cluster].
 func (r *ProducerRouter) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error) {
@@ -39,40 +43,6 @@ func (r *ProducerRouter) Produce(ctx context.Context, req partition.ProduceReque
 		r.noteResponse(req.ID, resp.Code)
 	}
 	return resp, err
-}
-
-// BuffersAppends implements [optional.BufferedAppender].
-func (r *ProducerRouter) BuffersAppends(id partition.ID) bool {
-	if r.BufferLocally == nil {
-		return false
-	}
-	st, ok := r.View.State(id)
-	return ok && st.Leader == r.LocalBroker && r.BufferLocally.BuffersAppends(id)
-}
-
-// TryProduce implements [optional.BufferedAppender].
-func (r *ProducerRouter) TryProduce(req partition.ProduceRequest, batch log.Batch, notify func()) (resp partition.ProduceResponse, wait func(context.Context) partition.Code) {
-	id := req.ID
-	st, ok := r.View.State(id)
-	if !ok || r.BufferLocally == nil || st.Leader != r.LocalBroker || r.ctx.Err() != nil || len(r.currentWriteHolds()) > 0 {
-		return resp, nil
-	}
-	req.Epoch = st.Epoch
-	resp, awaitAcks := r.BufferLocally.TryProduce(req, batch, notify)
-	if awaitAcks == nil {
-		return resp, nil
-	}
-	r.noteRequest(id)
-	stillLeader := r.sameLeaderEpoch(id, st)
-	return resp, func(ctx context.Context) (code partition.Code) {
-		if ctx.Done() == nil { // the caller has been notified, so there is no wait to track
-			code = awaitAcks(ctx)
-		} else {
-			code = r.awaitLocalAcks(ctx, stillLeader, awaitAcks)
-		}
-		r.noteResponse(id, code)
-		return code
-	}
 }
 
 func (r *ProducerRouter) noteRequest(id partition.ID) {

@@ -73,6 +73,9 @@ type Router struct {
 
 	complaints complaintLimiter
 
+	withoutFetchSessions  olderBrokers
+	withoutSharedRequests olderBrokers
+
 	usableIDs usableIDs   // see IsForeignID
 	servesApp atomic.Bool // see MarkApp
 
@@ -89,10 +92,6 @@ type Router struct {
 	callsInFlight   map[callEnder]func() bool
 	compactedTopics map[*string]bool // one pointer for each call of DeclareCompacted
 	missingTopics   map[string]bool  // topics for which a "not found" warning has been logged
-	// brokersWithoutFetchSessions holds the brokers that do not support fetch sessions, with the
-	// broker epoch in which they rejected one. An upgraded broker has a higher epoch, and is tried
-	// again.
-	brokersWithoutFetchSessions map[partition.BrokerID]partition.BrokerEpoch
 }
 
 // A callEnder cancels the context of a call in flight.
@@ -113,7 +112,7 @@ var (
 // New returns a router that looks brokers up in v and reaches them through l. The caller must close
 // it.
 func New(v View, l BrokerCallFunc, logger *slog.Logger) *Router {
-	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[callEnder]func() bool), compactedTopics: make(map[*string]bool), missingTopics: make(map[string]bool), brokersWithoutFetchSessions: make(map[partition.BrokerID]partition.BrokerEpoch)}
+	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[callEnder]func() bool), compactedTopics: make(map[*string]bool), missingTopics: make(map[string]bool)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.lossDetector = lossDetector{ctx: r.ctx, send: l}
 	r.goroutines.Go(r.cancelStaleCalls)

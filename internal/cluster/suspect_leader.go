@@ -26,17 +26,28 @@ const (
 
 // callLeaderWithBatch is [Router.call] for a request with one batch.
 func (r *Router) callLeaderWithBatch(ctx context.Context, id partition.ID, st partition.State, f transport.Frame) (transport.Frame, error) {
-	stillLeader := r.sameLeaderEpoch(id, st)
-	if len(f.Data[0]) <= singlePacketBytes || len(st.ISR) < 2 {
-		return r.call(ctx, st.Leader, f, stillLeader)
+	return r.callLeaderWithBatches(ctx, st.Leader, st.ISR, f, r.sameLeaderEpoch(id, st))
+}
+
+// callLeaderWithBatches is [Router.call] for a request with any number of batches. isr is that of one of
+// their partitions.
+func (r *Router) callLeaderWithBatches(ctx context.Context, leader partition.BrokerID, isr []partition.BrokerID, f transport.Frame, stillLeader func() bool) (transport.Frame, error) {
+	if batchBytes(f.Data) <= singlePacketBytes || len(isr) < 2 {
+		return r.call(ctx, leader, f, stillLeader)
 	}
-	leader, isr := st.Leader, st.ISR
 	overdue := time.AfterFunc(suspicionDelay, func() { r.reportSuspect(leader, isr) })
 	got, err := r.call(ctx, leader, f, stillLeader)
 	if err == nil || ctx.Err() != nil || errors.Is(err, transport.ErrGone) || !stillLeader() {
 		overdue.Stop()
 	}
 	return got, err
+}
+
+func batchBytes(batches [][]byte) (total int) {
+	for _, b := range batches {
+		total += len(b)
+	}
+	return total
 }
 
 // reportSuspect asks another member of the ISR to probe the leader.

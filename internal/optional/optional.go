@@ -36,8 +36,20 @@ type PartitionAvailability interface {
 	AcceptsRecords(id partition.ID, acks partition.Acks) bool
 }
 
-// A BufferedAppender is a produce.Cluster whose own broker can append some batches to memory. Its methods
-// never wait.
+// A DispatchCluster is a produce.Cluster that can start attempts without a goroutine for each. Its methods
+// never wait. StartAttempt and SendRequests are not called concurrently.
+type DispatchCluster interface {
+	// CanStartAttempt reports whether StartAttempt is likely to succeed for a partition.
+	CanStartAttempt(id partition.ID) bool
+	// StartAttempt begins the work of produce.Cluster.Produce. If wait is nil, nothing was written.
+	// Otherwise the caller must call SendRequests, and then wait once, which returns what Produce would.
+	// Until then, notify is called as soon as wait would not block. It must not block.
+	StartAttempt(req partition.ProduceRequest, batch log.Batch, notify func()) (wait func(context.Context) (partition.ProduceResponse, error))
+	// SendRequests sends the attempts that StartAttempt has collected, at most one for each partition.
+	SendRequests()
+}
+
+// A BufferedAppender is a broker that can append some batches to memory. Its methods never wait.
 type BufferedAppender interface {
 	// BuffersAppends reports whether TryProduce is likely to succeed for a partition.
 	BuffersAppends(id partition.ID) bool

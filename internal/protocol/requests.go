@@ -7,6 +7,7 @@ import (
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/keylookup"
+	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/repair"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/txn"
@@ -42,6 +43,10 @@ var (
 	// ProduceIf is Produce on the condition that the partition ends at an offset. An older broker
 	// would skip an optional field and append the batch anyway, so the request has its own kind.
 	ProduceIf = declareMethod(65, "ProduceIf", partition.DecodeProduceIfRequest, partition.DecodeProduceIfResponse).markCarriesBatches()
+	// ProduceMany appends one batch to each of several partitions, which may remain pending.
+	ProduceMany = declareMethod(92, "ProduceMany", multiproduce.DecodeRequest, multiproduce.DecodeResponse).markCarriesBatches()
+	// AwaitProduce waits for the pending parts of a ProduceMany request. It is bulk traffic like that request.
+	AwaitProduce = declareMethod(93, "AwaitProduce", multiproduce.DecodeAwaitRequest, multiproduce.DecodeResponse).markCarriesBatches()
 	// Read is a fetch without a session. The response's Frame.Data has one entry per partition.
 	Read = declareMethod(35, "Read", partition.DecodeReadRequest, partition.DecodeReadResponse).markCarriesBatches()
 	// ReadSession is a fetch that opens, continues or closes a fetch session. The response's

@@ -26,11 +26,12 @@ const (
 // one or two records each, and a goroutine, a context and a timer per batch would cost more than its append.
 //
 // The dispatcher never waits, and handles only the common case: the client's own broker appends the batch
-// to memory, and acknowledges it soon. For anything else it starts the partition's ordinary sender, which
-// knows about routing, timeouts, cancellation, retries and the callbacks of users.
+// to memory, or the batch shares a request to another leader, and is acknowledged soon. For anything else
+// it starts the partition's ordinary sender, which knows about routing, timeouts, cancellation, retries
+// and the callbacks of users.
 type dispatcher struct {
 	producer *Producer
-	appender optional.BufferedAppender // nil if the dispatcher is off
+	cluster  optional.DispatchCluster // nil if the dispatcher is off
 
 	mu       sync.Mutex // guards the fields below; held only briefly
 	inbox    dispatcherInbox
@@ -50,13 +51,13 @@ type dispatcherInbox struct {
 	sweep    bool
 }
 
-// A dispatchedAttempt is the first attempt of a batch that is in the leader's log.
+// A dispatchedAttempt is the first attempt of a batch, which the dispatcher has started.
 type dispatchedAttempt struct {
 	sendAttempt
 	queue *partitionQueue
 	batch *batch
 	began time.Time
-	wait  func(context.Context) partition.Code
+	wait  func(context.Context) (partition.ProduceResponse, error)
 }
 
 // init prepares the dispatcher of p. It stays off if the producer lingers, if it compresses, which one
@@ -64,14 +65,14 @@ type dispatchedAttempt struct {
 func (d *dispatcher) init(p *Producer) {
 	d.producer = p
 	if p.cfg.Linger == 0 && p.cfg.Compression == log.NoCompression && p.cfg.Acks != partition.AcksNone {
-		d.appender, _ = p.cluster.(optional.BufferedAppender)
+		d.cluster, _ = p.cluster.(optional.DispatchCluster)
 	}
 }
 
 // tryTakeQueue passes the caller's sender role to the dispatcher if that is likely to pay, and reports
 // whether it did.
 func (d *dispatcher) tryTakeQueue(q *partitionQueue) bool {
-	if d.appender == nil || !d.producer.expectsBurst() || !d.appender.BuffersAppends(q.id) {
+	if d.cluster == nil || !d.producer.expectsBurst() || !d.cluster.CanStartAttempt(q.id) {
 		return false
 	}
 	d.mu.Lock()
@@ -81,7 +82,7 @@ func (d *dispatcher) tryTakeQueue(q *partitionQueue) bool {
 	return true
 }
 
-// notifyFinished is called by the broker once the result of a is ready.
+// notifyFinished is called by the cluster once the result of a is ready.
 func (d *dispatcher) notifyFinished(a *dispatchedAttempt) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -124,6 +125,7 @@ func (d *dispatcher) run() {
 		for _, q := range in.queues {
 			d.sendNextBatch(q)
 		}
+		d.cluster.SendRequests()
 		clear(in.queues)
 		clear(in.finished)
 		d.spareInbox = dispatcherInbox{queues: in.queues[:0], finished: in.finished[:0]}
@@ -190,7 +192,7 @@ func (d *dispatcher) sendNextBatch(q *partitionQueue) {
 	d.waiting[a] = struct{}{}
 }
 
-// tryStartAttempt appends b at the leader. It returns nil if nothing was written.
+// tryStartAttempt starts the first attempt of b. It returns nil if nothing was written.
 func (d *dispatcher) tryStartAttempt(q *partitionQueue, b *batch) *dispatchedAttempt {
 	now := d.producer.clock.now()
 	timeout := min(q.attemptTimeout(b), b.deadline.Sub(now))
@@ -199,7 +201,7 @@ func (d *dispatcher) tryStartAttempt(q *partitionQueue, b *batch) *dispatchedAtt
 	}
 	a := &dispatchedAttempt{sendAttempt: sendAttempt{timeout: timeout}, queue: q, batch: b, began: now}
 	data := b.encode(q.beginAttempt(b), log.NoCompression)
-	a.resp, a.wait = d.appender.TryProduce(q.newRequest(b, timeout), data, func() { d.notifyFinished(a) })
+	a.wait = d.cluster.StartAttempt(q.newRequest(b, timeout), data, func() { d.notifyFinished(a) })
 	if a.wait == nil {
 		return nil
 	}
@@ -220,8 +222,7 @@ func (b *batch) suitsDispatcher() bool {
 
 // finish takes the attempt's result, which must be ready, and returns that of complete.
 func (a *dispatchedAttempt) finish() bool {
-	a.resp.Code = a.wait(context.Background())
-	return a.complete()
+	return a.complete(a.wait(context.Background()))
 }
 
 // finishAsSender waits for a slow attempt as long as its timeout and its records' contexts allow, and then
@@ -229,19 +230,20 @@ func (a *dispatchedAttempt) finish() bool {
 func (a *dispatchedAttempt) finishAsSender() {
 	q := a.queue
 	remaining := a.timeout - q.producer.clock.now().Sub(a.began)
-	a.resp.Code = a.wait(q.attemptContexts.acquireContext(a.batch, max(remaining, 1)))
+	resp, err := a.wait(q.attemptContexts.acquireContext(a.batch, max(remaining, 1)))
 	q.attemptContexts.releaseContext()
-	if a.complete() {
+	if a.complete(resp, err) {
 		q.deliverRemainingBatches()
 	}
 }
 
 // complete handles the attempt's result. If that is final, it notifies the receivers and returns true.
 // Otherwise it passes the sender role to a goroutine, which retries.
-func (a *dispatchedAttempt) complete() bool {
+func (a *dispatchedAttempt) complete(resp partition.ProduceResponse, err error) bool {
 	q, b := a.queue, a.batch
-	a.resultClass = q.recordResponse(b, a.resp, nil)
-	q.endAttempt(b, &a.sendAttempt, a.began, nil)
+	a.resp = resp
+	a.resultClass = q.recordResponse(b, resp, err)
+	q.endAttempt(b, &a.sendAttempt, a.began, err)
 	if a.resultClass != window.Retry {
 		q.reportOutcome(b, q.finalOutcome(b, &a.sendAttempt))
 		return true

@@ -15,12 +15,12 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A bufferingCluster is a fakeCluster whose TryProduce stores a batch at once, and has the result ready after
+// A bufferingCluster is a fakeCluster whose StartAttempt stores a batch at once, and has the result ready after
 // ackDelay. Its Produce takes a millisecond.
 type bufferingCluster struct {
 	*fakeCluster
 	ackDelay time.Duration
-	refuses  func(n int32) bool           // whether the nth call of TryProduce writes nothing
+	refuses  func(n int32) bool           // whether the nth call of StartAttempt writes nothing
 	code     func(n int32) partition.Code // the result of the nth call
 	calls    atomic.Int32
 }
@@ -36,30 +36,31 @@ func newBufferingCluster(ackDelay time.Duration) *bufferingCluster {
 	return c
 }
 
-func (c *bufferingCluster) BuffersAppends(partition.ID) bool { return true }
+func (c *bufferingCluster) CanStartAttempt(partition.ID) bool { return true }
+func (c *bufferingCluster) SendRequests()                     {}
 
-func (c *bufferingCluster) TryProduce(req partition.ProduceRequest, b log.Batch, notify func()) (resp partition.ProduceResponse, wait func(context.Context) partition.Code) {
+func (c *bufferingCluster) StartAttempt(req partition.ProduceRequest, b log.Batch, notify func()) func(context.Context) (partition.ProduceResponse, error) {
 	n := c.calls.Add(1)
 	if c.refuses(n) {
-		return resp, nil
+		return nil
 	}
 	c.mu.Lock()
 	first, code := c.write(req.ID, b)
 	c.mu.Unlock()
 	if code != partition.OK {
-		return resp, nil
+		return nil
 	}
 	result := make(chan partition.Code, 1)
 	time.AfterFunc(c.ackDelay, func() {
 		result <- c.code(n)
 		notify()
 	})
-	return partition.ProduceResponse{First: first, Epoch: 3}, func(ctx context.Context) partition.Code {
+	return func(ctx context.Context) (partition.ProduceResponse, error) {
 		select {
 		case code := <-result:
-			return code
+			return partition.ProduceResponse{Code: code, First: first, Epoch: 3}, nil
 		case <-ctx.Done():
-			return partition.TimedOut
+			return partition.ProduceResponse{Code: partition.TimedOut}, nil
 		}
 	}
 }

@@ -41,7 +41,7 @@
 // A partition has a goroutine only while it has batches. An uncontended call of [Producer.SendSync]
 // or [Producer.SendIf] sends its batch on the calling goroutine. While many calls of SendSync are
 // waiting, one goroutine sends the batches of all partitions that the client's own broker appends to
-// memory.
+// memory, and the small batches for another leader share a request.
 //
 // # Source files
 //
