@@ -33,6 +33,7 @@ type invariantChecker struct {
 	electionRequests        map[partition.ID][]*uncleanElectionRequest // unclean election requests that may still cause an election
 	topicsWithMinISRLowered map[partition.UUID]bool                    // topics for which an operator has requested MinISR 1
 	quorumLeaders           map[log.Epoch]quorum.Member                // by term
+	controllerElectedAt     time.Duration                              // when the latest of those was first seen
 	members                 quorumMembers
 	registeredDirectories   map[partition.UUID]bool // all directories that have ever been registered
 	brokerEpochs            map[partition.BrokerID]partition.BrokerEpoch
@@ -115,7 +116,12 @@ func (o *invariantChecker) applyEntry(index log.Offset, data []byte) {
 	changes := o.metadata.Apply(index, records)
 	for i, r := range records {
 		if r, ok := r.(partition.RegisterBroker); ok && changes.Applied[i] {
+			rollback := &o.w.diskRollback
+			registered := rollback.registeredAt != 0
 			o.onBrokerRegistered(r.Broker, partition.BrokerEpoch(index))
+			if !registered && rollback.registeredAt != 0 {
+				o.noteEarlyElections(before, active)
+			}
 		}
 	}
 	o.checkUnfencedBrokers(changes.Brokers)
@@ -244,7 +250,9 @@ func (o *invariantChecker) checkQuorumLeader(p *brokerProcess) {
 		return
 	}
 	self := quorum.Member{ID: p.id, Directory: p.dir.ID()}
-	if other, ok := o.quorumLeaders[st.Term]; ok && other != self {
+	if other, ok := o.quorumLeaders[st.Term]; !ok {
+		o.controllerElectedAt = o.w.now
+	} else if other != self {
 		o.w.reportViolation("I30", "voters %d and %d both lead in term %d", other.ID, p.id, st.Term)
 	}
 	o.quorumLeaders[st.Term] = self

@@ -41,6 +41,10 @@ type diskRollback struct {
 	broker          *simBroker
 	registeredAt    time.Duration            // time of the first registration after the rollback; 0 if none yet
 	stalePartitions map[*partitionModel]bool // partitions in which the controller may still trust the old replica
+
+	// A new controller begins an election as soon as any member of the ELR counts as active, which may be
+	// before the broker registers. For such elections, earlyElections holds the time of that takeover.
+	earlyElections map[*partitionModel]time.Duration
 }
 
 // snapshotThenRollBackDisk injects the "old directory" fault.
@@ -140,6 +144,27 @@ func (o *invariantChecker) isRegistered(b *simBroker) bool {
 	return b.p != nil && b.p.incarnationID == at.Incarnation
 }
 
+// noteEarlyElections is called at the rolled-back broker's first registration, with the partitions and the
+// active brokers before it.
+func (o *invariantChecker) noteEarlyElections(before map[partition.ID]*partition.State, active map[partition.BrokerID]bool) {
+	r := &o.w.diskRollback
+	isActive := func(b partition.BrokerID) bool { return active[b] }
+	r.earlyElections = make(map[*partitionModel]time.Duration)
+	for id, p := range o.partitions {
+		if st := before[id]; st != nil && len(st.ISR) == 0 && slices.ContainsFunc(st.ELR, isActive) {
+			r.earlyElections[p] = o.controllerElectedAt
+		}
+	}
+}
+
+// electionBeganAt returns the earliest time from which the controller has waited for p's log ends.
+func (r *diskRollback) electionBeganAt(p *partitionModel) time.Duration {
+	if at, ok := r.earlyElections[p]; ok {
+		return at
+	}
+	return r.registeredAt
+}
+
 // checkChangeAfterRollback checks a state change of a partition that has a rolled-back replica. The
 // replica stops being stale once its broker has registered and it has either rejoined the ISR or
 // lost its eligibility.
@@ -160,7 +185,7 @@ func (o *invariantChecker) checkChangeAfterRollback(id partition.ID, p *partitio
 }
 
 // checkElectionAfterRollback checks an election from outside the ISR (I35). Within a session
-// timeout of the rolled-back broker's registration, the controller cannot have given up waiting for
+// timeout of the election's beginning, the controller cannot have given up waiting for the replicas'
 // log ends, so it must have compared every member of the ELR. Any other election of an incomplete
 // replica ends the run with errFaultsExceedGuarantees.
 func (o *invariantChecker) checkElectionAfterRollback(id partition.ID, p *partitionModel, st *partition.State) {
@@ -172,7 +197,7 @@ func (o *invariantChecker) checkElectionAfterRollback(id partition.ID, p *partit
 	}
 	prefix := m != nil && m.committedPrefixEnd() == m.logEnd() && m.logEnd() < p.highWatermark
 	stable := !slices.ContainsFunc(w.brokers, func(b *simBroker) bool { return b.anyReplica(isDamagedOrChanging) })
-	if leader == r.broker && o.isRegistered(leader) && w.now < r.registeredAt+sessionTimeout && prefix && stable {
+	if leader == r.broker && o.isRegistered(leader) && w.now < r.electionBeganAt(p)+sessionTimeout && prefix && stable {
 		for _, other := range st.ELR {
 			if better := w.broker(other).replicaModels[id]; better != nil && better.committedPrefixEnd() >= p.highWatermark {
 				w.reportViolation("I35", "broker %d is elected for %s with an old log that ends at %d; broker %d has all committed records, up to %d",

@@ -112,6 +112,7 @@ var regressionSeeds = []struct {
 	{580135673, 5000, "a paused controller fenced every broker just before the final unclean election"},
 	{580236271, 5000, "an observer update erased the leader of a new voter, which then never found the controller"},
 	{101790225, 5000, "a consumer noticed a lossy election two leaders later, and asked the first of them"},
+	{961003505, 5000, "a controller began an election just before the rolled-back broker registered again"},
 }
 
 // A simulator runs seeds with or without conditional requests, blackouts, address faults and link
