@@ -78,17 +78,18 @@ type Journal struct {
 	// until it is retired, because a frame that follows a torn one would make that look like damage.
 	tornGeneration uint64
 
-	mu             sync.Mutex // guards the fields below; held only briefly
-	err            error      // permanent failure
-	open           bool       // the files exist, and logs may join
-	members        int
-	lastNumber     uint64
-	requests       []flushRequest // the logs that wait for the next round
-	roundsRunning  bool           // RunRounds is running, or about to be called
-	buffering      []BufferingLog // the logs that Buffers.Write must write
-	lastFlusher    *Member
-	streak         int   // consecutive flushes by lastFlusher, after its first
-	sinceWriteback int64 // bytes flushed since a log last had its turn to write back
+	mu            sync.Mutex // guards the fields below; held only briefly
+	err           error      // permanent failure
+	open          bool       // the files exist, and logs may join
+	members       int
+	lastNumber    uint64
+	requests      []flushRequest // the logs that wait for the next round
+	roundsRunning bool           // RunRounds is running, or about to be called
+	buffering     []BufferingLog // the logs that Buffers.Write must write
+	lastFlusher   *Member
+	streak        int   // consecutive flushes by lastFlusher, after its first
+	flushedBytes  int64 // total size of the flushes that were suitable for the journal
+	lastWriteback int64 // flushedBytes when a log last had its turn to write back
 }
 
 type generationFile struct {

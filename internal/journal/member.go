@@ -19,9 +19,15 @@ const (
 	// share an fsync with.
 	loneFlushes = 8
 
-	// writebackBytes is how much a log may have only in the journal before it should sync its segment.
-	// The disk delays commits while it writes a segment, so many short syncs are better than a long one.
+	// writebackBytes is how much a hot log may have only in the journal before it should sync its
+	// segment. The disk delays commits while it writes a segment, so many short syncs are better than
+	// a long one.
 	writebackBytes = 256 << 10
+
+	// A log is hot if it has at least one in hotLogDivisor of the bytes that all logs have flushed
+	// since its oldest unsynced entry. The others are left to the checkpoint, which finds at most
+	// that fraction of a generation in each: 1 MiB by default.
+	hotLogDivisor = 64
 )
 
 // A Log is the journal's view of a log.
@@ -42,6 +48,7 @@ type Member struct {
 	number        uint64 // 0 unless the log has joined
 	recentFlushes int    // flushes suitable for the journal since the last call of Idle
 	generation    uint64 // of the log's newest entry; guarded by the writing lock
+	unsyncedSince int64  // Journal.flushedBytes before the log's oldest unsynced entry
 }
 
 // NewMember returns the Member for a log, whose directory must be a child of the journal's. The log
@@ -98,12 +105,16 @@ func (j *Journal) routeFlush(m *Member, e Entry) (toSegment bool) {
 	} else if j.streak = min(j.streak+1, loneFlushes); j.streak == loneFlushes || !m.Joined() {
 		return true
 	}
+	if e.Unsynced == 0 {
+		m.unsyncedSince = j.flushedBytes
+	}
+	hot := e.Unsynced*hotLogDivisor >= j.flushedBytes-m.unsyncedSince
+	j.flushedBytes += int64(e.Size)
 	// Under even load all logs reach writebackBytes together, so their turns are spaced out.
-	j.sinceWriteback += int64(e.Size)
-	if e.Unsynced < writebackBytes || j.sinceWriteback < writebackBytes/2 {
+	if !hot || e.Unsynced < writebackBytes || j.flushedBytes-j.lastWriteback < writebackBytes/2 {
 		return false
 	}
-	j.sinceWriteback = 0
+	j.lastWriteback = j.flushedBytes
 	return true
 }
 

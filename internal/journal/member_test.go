@@ -58,6 +58,29 @@ func TestMembersTakeTurnsToWriteBack(t *testing.T) {
 	}
 }
 
+func TestOnlyHotMembersWriteBack(t *testing.T) {
+	const size = 64 << 10
+	for logs, wantWriteback := range map[int]bool{2: true, 64: true, 65: false} {
+		f := newJoinedFixture(t, logs, journal.Config{})
+		commit := func(log int, unsynced int64) bool {
+			committed, err := f.logs[log].Commit(journal.Extent{Size: size}, make([]byte, size), unsynced)
+			require.NoError(t, err)
+			return committed
+		}
+		for round := range int64(4) {
+			for log := range logs {
+				require.True(t, commit(log, round*size))
+			}
+		}
+		require.Equal(t, wantWriteback, !commit(0, 4*size), "one of %d logs under even load", logs)
+
+		for round := range int64(4) {
+			require.True(t, commit(1, round*size))
+		}
+		require.False(t, commit(1, 4*size), "one of %d logs has become hot since its last sync", logs)
+	}
+}
+
 func TestJoiningDoesNotWaitForMaintenance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newJoinedFixture(t, 2, journal.Config{})

@@ -40,6 +40,8 @@ var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
 		Edits: overlay.Replace("replica/node/disk_reserve.go", "reserve.Suspend = watch", "_ = watch")},
 	{Name: "a buffered append does not count as a use of the files", Test: "KeepTheirFiles",
 		Edits: overlay.Replace("log/append.go", "l.fileLimitFS.markRecentlyUsed()", "")},
+	{Name: "a hot log is synced only by the checkpoint", Test: "CheckpointOnSlowDisk",
+		Edits: overlay.Replace("internal/journal/member.go", "if !hot ||", "if !hot || true ||")},
 	{Name: "a removed log stays in the journal", Test: "DeletedTopic",
 		Edits: overlay.Replace("replica/datadir/remove.go", "journal.LogRemoved(d.journal, u.Path)", "_ = journal.LogRemoved")},
 	{Name: "buffers are written one after another", Test: "HungSegment",
