@@ -71,14 +71,15 @@ func openOnDisk(ctx context.Context, b *testing.B, brokers int, disk log.FS) *sa
 	for i := range brokers {
 		voters = append(voters, samsa.Voter{ID: samsa.BrokerID(i + 1), Addr: fmt.Sprintf("broker%d", i+1)})
 	}
-	var client *samsa.Client
+	var opened []*samsa.Broker
 	for _, v := range voters {
 		broker, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters, Dir: b.TempDir(), FS: disk})
 		require.NoError(b, err)
 		b.Cleanup(func() { require.NoError(b, broker.Close()) })
-		client = broker.Client()
+		opened = append(opened, broker)
 	}
-	return client
+	awaitReady(b, opened)
+	return opened[brokers-1].Client()
 }
 
 // countingFS counts file and directory syncs, and reports the removal of partition directories.

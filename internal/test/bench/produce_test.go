@@ -139,9 +139,7 @@ func (env *benchEnv) client(disk bool) *samsa.Client {
 		env.Cleanup(func() { _ = broker.Close() })
 		brokers = append(brokers, broker)
 	}
-	for _, broker := range brokers {
-		require.NoError(env, broker.Ready(env.Context()))
-	}
+	awaitReady(env.B, brokers)
 	if env.clientsByOnDisk == nil {
 		env.clientsByOnDisk = make(map[bool]*samsa.Client)
 	}

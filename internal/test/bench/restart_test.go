@@ -62,9 +62,7 @@ func BenchmarkLeaders(b *testing.B) {
 			var all []time.Duration
 			for b.Loop() {
 				_, brokers := openThreeBrokers(b.Context(), b)
-				for _, broker := range brokers {
-					require.NoError(b, broker.Ready(b.Context()))
-				}
+				awaitReady(b, brokers)
 				require.NoError(b, brokers[0].Client().CreateTopic(b.Context(), samsa.TopicConfig{Name: "t", Partitions: partitions, Replicas: 3}))
 				awaitLeaders(b, brokers[0].Client(), "t")
 				began := time.Now()

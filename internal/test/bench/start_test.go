@@ -25,6 +25,13 @@ func openThreeBrokers(ctx context.Context, b testing.TB) (*transport.Network, []
 	return network, brokers
 }
 
+// awaitReady waits for all brokers. A topic that is created earlier has no leaders on the late ones.
+func awaitReady(b *testing.B, brokers []*samsa.Broker) {
+	for _, broker := range brokers {
+		require.NoError(b, broker.Ready(b.Context()))
+	}
+}
+
 func percentile(all []time.Duration, p int) float64 {
 	slices.Sort(all)
 	return float64(all[min(len(all)*p/100, len(all)-1)].Microseconds()) / 1000

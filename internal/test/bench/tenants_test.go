@@ -72,6 +72,7 @@ func openTenantCluster(b *testing.B) *tenantCluster {
 		require.NoError(b, err)
 		brokers = append(brokers, broker)
 	}
+	awaitReady(b, brokers)
 	client, err := samsa.Dial(b.Context(), samsa.DialConfig{Addrs: []string{"broker1"}, Transport: network, Logger: logger})
 	require.NoError(b, err)
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
