@@ -103,6 +103,10 @@ func startChainApp(ctx context.Context, s setup, id int, ports []int, finish fun
 	if err != nil {
 		return nil, err
 	}
+	client := samsaClient{client: app.Client()}
+	if err := awaitBrokers(ctx, len(ports), client.countActiveBrokers); err != nil {
+		return nil, errors.Join(err, app.Close())
+	}
 	service.Handle(app, "matching", requested, func(ctx context.Context, r ride) error { return matched.Send(ctx, app, r) })
 	service.Handle(app, "payment", matched, func(ctx context.Context, r ride) error { return paid.Send(ctx, app, r) })
 	service.Handle(app, "notification", paid, finish)

@@ -39,6 +39,13 @@ func (f *kafkaClient) createTopic(ctx context.Context, j *workloadRun) error {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
+	err = awaitBrokers(ctx, j.brokersToAwait(), func() int {
+		brokers, _ := admin.ListBrokers(ctx) // omits fenced brokers; an error counts as none
+		return len(brokers)
+	})
+	if err != nil {
+		return err
+	}
 	for created := false; ; {
 		if !created {
 			_, err = admin.CreateTopic(ctx, int32(j.Partitions), int16(j.Replicas), f.topicConfig, j.topic)

@@ -32,7 +32,7 @@ func timeRow(pids []int, run func() (records int, err error)) (r rowResult, err 
 }
 
 // warmUp runs workloads without measuring them. A JVM runs them for the time of -warmup. Any other
-// cluster runs one, because a topic that is created before all brokers are ready has uneven leaders.
+// cluster of several brokers runs one.
 func warmUp(ctx context.Context, c cluster, spec systemSpec, rows []workload) error {
 	began := time.Now()
 	for i := 0; i == 0 && rows[0].Replicas > 1 || isKafka(spec) && time.Since(began) < *jvmWarmUpTime; i++ {

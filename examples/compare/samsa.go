@@ -58,6 +58,9 @@ func (s *samsaCluster) start(ctx context.Context) error {
 // createTopic creates the topic and waits until every partition serves requests, as the Kafka
 // client does.
 func (s *samsaClient) createTopic(ctx context.Context, j *workloadRun) error {
+	if err := awaitBrokers(ctx, j.brokersToAwait(), s.countActiveBrokers); err != nil {
+		return err
+	}
 	err := s.client.CreateTopic(ctx, samsa.TopicConfig{
 		Name: j.topic, Partitions: j.Partitions, Replicas: j.Replicas, Durability: s.durability,
 	})
@@ -66,6 +69,15 @@ func (s *samsaClient) createTopic(ctx context.Context, j *workloadRun) error {
 	}
 	_, err = s.client.Topic(j.topic).Info(ctx)
 	return err
+}
+
+func (s *samsaClient) countActiveBrokers() (n int) {
+	for _, b := range s.client.Cluster().Brokers {
+		if !b.Fenced {
+			n++
+		}
+	}
+	return n
 }
 
 func (s *samsaClient) produce(ctx context.Context, j *workloadRun) error {
