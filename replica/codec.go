@@ -50,7 +50,12 @@ func (m *FetchRequest) Encode(w *wire.Writer) {
 	if slices.ContainsFunc(m.Partitions, func(p FetchPartition) bool { return p.Behind }) {
 		w.Field(2, m.encodeCatchUp)
 	}
+	if m.DeferInSession {
+		w.Field(4, encodeTrue)
+	}
 }
+
+func encodeTrue(w *wire.Writer) { w.Bool(true) }
 
 func (m *FetchRequest) encodeCatchUp(w *wire.Writer) {
 	for i := range m.Partitions {
@@ -77,6 +82,8 @@ func (m *FetchRequest) decodeOptionalField(field int, r *wire.Reader) {
 			m.Partitions[i].Behind = r.Bool()
 			m.Partitions[i].CaughtUp = r.Bool()
 		}
+	case 4:
+		m.DeferInSession = r.Bool()
 	}
 }
 
@@ -142,6 +149,9 @@ func (m *FetchResponse) Encode(w *wire.Writer) {
 	if slices.ContainsFunc(m.Partitions, func(p FetchAnswer) bool { return p.CaughtUp }) {
 		w.Field(4, m.encodeCaughtUp)
 	}
+	if m.DeferInSession {
+		w.Field(5, encodeTrue)
+	}
 }
 
 func (m *FetchResponse) encodeCaughtUp(w *wire.Writer) {
@@ -187,6 +197,8 @@ func (m *FetchResponse) decodeOptionalField(field int, r *wire.Reader) {
 		for i := range m.Partitions {
 			m.Partitions[i].CaughtUp = r.Bool()
 		}
+	case 5:
+		m.DeferInSession = r.Bool()
 	}
 }
 

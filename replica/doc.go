@@ -97,6 +97,6 @@
 //   - The high watermark and the ISR: leader.go, isr.go
 //   - Deduplication of retried batches: reorder_buffer.go, and package partition/window
 //   - Validating a fetch, and sizing its response: leader_fetch.go, fetch_response.go
-//   - When a follower fetches: fetch_scheduler.go, fetch_round.go
+//   - When a follower fetches: fetch_scheduler.go, fetch_round.go, fetch_active.go
 //   - A follower's request, and its response: follower.go, follower_fetch.go
 package replica

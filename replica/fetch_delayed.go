@@ -31,7 +31,7 @@ type Delayed struct {
 	High  log.Offset // the high watermark, or the stable offset for a consumer without Uncommitted
 	End   log.Offset // ignored for a consumer
 	Start log.Offset // the log start that the follower has, or was last sent; ignored for a consumer
-	Cold  bool       // the fetch is incremental, so the next one may be a long time away
+	Cold  bool       // the fetch is incremental, without DeferInSession, so records are unlikely to follow
 
 	Uncommitted bool // see Served.Uncommitted
 }
@@ -54,8 +54,8 @@ const (
 )
 
 // Readiness returns when the request must be completed, given the replica's current state. If only
-// the high watermark has advanced, a follower's full fetch may wait briefly, because more records
-// are likely to follow.
+// the high watermark has advanced, a follower's fetch may wait briefly unless it is Cold, because
+// more records are likely to follow.
 func (p *Delayed) Readiness(now View) DelayedFetchReadiness {
 	isConsumer := p.Follower == partition.NoBroker
 	if isConsumer {

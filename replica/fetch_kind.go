@@ -12,8 +12,8 @@ import (
 type FetchKind uint8
 
 const (
-	// Full fetches list all their partitions in every request. They carry the active partitions and
-	// those that the follower has just started to fetch.
+	// Full fetches list all their partitions in every request. They carry the active partitions,
+	// unless those are many, and those that the follower has just started to fetch.
 	Full FetchKind = iota
 	// Incremental fetches list only the partitions that are not yet in the leader's fetch session.
 	// The leader watches the others and reports those that change.
@@ -56,9 +56,9 @@ const (
 // A fetchClock is a moment in the fetches from one leader.
 type fetchClock struct {
 	time.Time
-	requests int64 // sent so far
-	remote   bool
-	copying  bool // the full loop is reserved for copies
+	requests           int64 // sent so far
+	remote             bool
+	prefersIncremental bool // even for active partitions; see rules 8 and 9 of FetchScheduler
 }
 
 // isQuietSince reports whether an earlier update still counts, although partitionIdleTimeout may have passed.
@@ -100,7 +100,7 @@ func (p *partitionActivityTracker) recordUpdate(now fetchClock) {
 // preferredFetchKind returns the fetch kind that suits the partition's recent activity.
 func (p *partitionActivityTracker) preferredFetchKind(now fetchClock) FetchKind {
 	switch {
-	case now.copying:
+	case now.prefersIncremental:
 		return Incremental
 	case p.kind == Full && p.updates > 0 && now.isQuietSince(p.since):
 		return Full

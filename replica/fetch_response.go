@@ -26,6 +26,8 @@ type Serving struct {
 	Fill     bool               // see [partition.ReadRequest]
 	Remote   bool               // the consumer is in another process, so a further request costs more than a copy
 
+	DeferInSession bool // see [FetchRequest.DeferInSession]
+
 	recordBytesRead        int  // record bytes read so far
 	hasErrorOrOffsetChange bool // there is an error or an offset change to report, regardless of recordBytesRead
 }

@@ -116,8 +116,9 @@ func (s *FetchScheduler[C]) beginFullFetch(now time.Time, r *FetchRound[C]) bool
 // to r those that are not in the leader's fetch session. It reports whether any partition uses
 // incremental fetches.
 func (s *FetchScheduler[C]) beginIncrementalFetch(now time.Time, r *FetchRound[C]) bool {
+	s.incrementalFetchImminent = false // a flush from here on may be too late for this request
 	s.full.removeIdle(s.clock(now), func(m *ScheduledReplica[C]) { s.incremental.add(s.clock(now), m) })
-	if s.copying {
+	if s.clock(now).prefersIncremental {
 		s.incremental.rotateAwaiting()
 	}
 	s.incremental.listIn(r)
@@ -151,6 +152,7 @@ func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.Broke
 		wait = min(wait, maxWaitWithOmittedPartitions)
 	}
 	r.Request.MaxWaitMs, r.Request.MinBytes, r.Request.MaxBytes = int32(wait/time.Millisecond), 1, s.cfg.MaxBytes
+	r.Request.DeferInSession = s.active.hasMany(r.startedAt)
 	if hasCopy {
 		r.Request.MinBytes = 0
 	}
@@ -209,6 +211,9 @@ func (m *FetchResponse) Err() error {
 // order.
 func (s *FetchScheduler[C]) HandleResponse(now time.Time, r *FetchRound[C], resp *FetchResponse) FetchActions {
 	var actions FetchActions
+	if r.Request.DeferInSession {
+		s.leaderDefersInSession = resp.DeferInSession
+	}
 	switch r.Lane {
 	case Full:
 		s.handleFullFetchResponse(r, resp)
@@ -274,7 +279,7 @@ func (a *FetchAnswer) HasUpdate(data []byte, high, start log.Offset) bool {
 	return a.Code != partition.OK || a.Diverging || len(data) > 0 || a.HighWatermark != high || a.Start > start || a.CaughtUp
 }
 
-// RecordUpdates records the partitions for which the caller has set News. If a full fetch had
+// RecordUpdates records the partitions for which the caller has set News. If a fetch had
 // updates, the next one follows immediately and can carry the acks.
 func (s *FetchScheduler[C]) RecordUpdates(now time.Time, r *FetchRound[C]) {
 	for i := range r.Asks {
@@ -283,12 +288,18 @@ func (s *FetchScheduler[C]) RecordUpdates(now time.Time, r *FetchRound[C]) {
 			continue
 		}
 		r.responseHadChanges = r.responseHadChanges || a.responseCodeOK // a partition with an error has its own backoff
+		if a.responseCodeOK {
+			s.active.record(now, &a.scheduledReplica.countedIn, s.cfg.ManyPartitions)
+		}
 		if r.Lane == Full {
 			a.scheduledReplica.activity.recordUpdate(s.clock(now)) // handleIncrementalResponse has already counted incremental updates
 		}
 	}
 	if r.Lane == Full {
 		s.fullFetchImminent = r.responseHadChanges
+	}
+	if r.Lane == Incremental {
+		s.incrementalFetchImminent = r.responseHadChanges && s.keepsActiveInSession(now)
 	}
 }
 

@@ -52,6 +52,10 @@ import (
 //     partitions use incremental fetches however active they are, so that their records do not
 //     share its responses. Those that have yet to move are listed before it. A full fetch that may
 //     include a copy has a MinBytes of 0, and the caller should lower its MaxBytes to suit the link.
+//  9. While many partitions are active, listing them all costs more than the records. The requests
+//     then set DeferInSession, and if the leader confirms it, the in-sync partitions use incremental
+//     fetches however active they are. An earlier release does not confirm, so its followers keep
+//     full fetches.
 //
 // Calls return [FetchActions] for the caller to execute. The caller runs each started loop as
 // follows:
@@ -78,23 +82,31 @@ type FetchScheduler[C any] struct {
 	copying    bool      // the full loop is reserved for copies
 	lastCopyAt time.Time // start of the latest round with a copy
 
+	active                   activePartitionCounter
+	leaderDefersInSession    bool // the leader confirmed the latest request with DeferInSession
+	incrementalFetchImminent bool // like fullFetchImminent, but only under rule 9
+
 	full        fullFetchSet[C]
 	incremental incrementalFetchSet[C]
 	acks        ackQueue[C]
 }
 
-// A FetchSchedulerConfig holds the settings for all fetches from one leader. All numbers must be
-// set.
+// A FetchSchedulerConfig holds the settings for all fetches from one leader. All numbers but
+// ManyPartitions must be set.
 type FetchSchedulerConfig struct {
 	Self           partition.BrokerID
 	Wait           time.Duration // how long the leader may delay a fetch
 	MaxBytes       int32         // size limit of a response
 	PartitionBytes int32         // size limit per partition of a response
 	Remote         bool          // a request is more than a function call
+
+	// ManyPartitions is the number of active partitions from which all use incremental fetches.
+	// Zero means never.
+	ManyPartitions int
 }
 
 func (s *FetchScheduler[C]) clock(now time.Time) fetchClock {
-	return fetchClock{now, s.lastRequestSequence, s.cfg.Remote, s.copying}
+	return fetchClock{now, s.lastRequestSequence, s.cfg.Remote, s.copying || s.keepsActiveInSession(now)}
 }
 
 // A ScheduledReplica is the scheduler's handle for a replica that follows the leader in one leader
@@ -104,6 +116,7 @@ type ScheduledReplica[C any] struct {
 	id               partition.ID
 	activity         partitionActivityTracker
 	backlog          backlogTracker
+	countedIn        time.Time  // see activePartitionCounter.record
 	leaderStart      log.Offset // the leader's log start in the last response
 	sequence         int64      // sequence number of the latest request for this replica's records
 	canGoIncremental bool       // the replica may use incremental fetches once it is idle
@@ -187,16 +200,24 @@ func (s *FetchScheduler[C]) moveToFullFetch(now time.Time, m *ScheduledReplica[C
 
 // Ack schedules an ack request that reports a replica's flushed offset. Acks that are scheduled
 // while one request is in flight are batched into the next. flushedInline means that the replica
-// was flushed as part of its append, or while the full loop waited for that. A full fetch that is
-// about to be sent then carries the ack instead.
+// was flushed as part of its append, or while a loop waited for that. A fetch that is about to list
+// the replica then carries the ack instead.
 func (s *FetchScheduler[C]) Ack(m *ScheduledReplica[C], flushedInline bool) FetchActions {
 	var actions FetchActions
-	if m.removed || flushedInline && s.fullFetchImminent && m.activity.currentFetchKind() == Full {
+	if m.removed || (flushedInline && s.isAboutToList(m)) {
 		return actions
 	}
 	s.acks.add(m)
 	s.loops.start(&actions, Ack)
 	return actions
+}
+
+// isAboutToList reports whether a fetch follows at once that has yet to poll the replica, and will.
+func (s *FetchScheduler[C]) isAboutToList(m *ScheduledReplica[C]) bool {
+	if m.activity.currentFetchKind() == Full {
+		return s.fullFetchImminent
+	}
+	return s.incrementalFetchImminent && !m.inSession
 }
 
 // Count returns the number of replicas that use full and incremental fetches, and how many of the

@@ -26,6 +26,10 @@ type (
 		// session, which replaces any that the leader has for From.
 		After      int64
 		Partitions []FetchPartition
+		// DeferInSession means that the follower has many active partitions. The session then treats
+		// a new high watermark of the Partitions as a full fetch does: it waits briefly for records
+		// of any partition, and shares their response.
+		DeferInSession bool
 	}
 
 	// FetchPartition is the part of a fetch request for one partition.
@@ -62,6 +66,8 @@ type (
 		// no effect, and the follower must start a new session.
 		Lost       bool
 		Partitions []FetchAnswer
+		// DeferInSession confirms [FetchRequest.DeferInSession], which earlier releases ignore.
+		DeferInSession bool
 	}
 
 	// FetchAnswer is the part of a fetch response for one partition. HighWatermark, Start and End

@@ -44,10 +44,18 @@ func (c *Replica) notifyIfReady(p *Delayed, onReady func(*Delayed)) bool {
 		onReady(p)
 		return true
 	case replica.ReadySoon:
-		p.Bell.Soon()
+		p.notifySoon()
 	case replica.NotReady:
 	}
 	return false
+}
+
+func (p *Delayed) notifySoon() {
+	if session, ok := p.Bell.(*SessionState); ok {
+		session.deferEntry(p)
+	} else {
+		p.Bell.Soon()
+	}
 }
 
 // AddDelayedFetch adds a request to the wait list, unless the list has a newer one from the same

@@ -247,6 +247,7 @@ func (q *Request) MayDeferHighWatermarks() bool {
 
 // FillResponse appends the result of each partition to resp.
 func (q *Request) FillResponse(resp *replica.FetchResponse) {
+	resp.DeferInSession = q.DeferInSession
 	for i := range q.Parts {
 		resp.Partitions = append(resp.Partitions, q.Parts[i].Answer)
 	}

@@ -16,17 +16,20 @@ type SessionState struct {
 	follower         partition.BrokerID // NoBroker for a consumer
 	wakeDelayedFetch func()             // wakes the session's delayed request; must not block
 
-	mu      sync.Mutex // guards session; acquired after a replica's wait list lock, never before
-	session *replica.FetchSession[*Delayed]
+	mu       sync.Mutex // guards the fields below; acquired after a replica's wait list lock, never before
+	session  *replica.FetchSession[*Delayed]
+	deferred []*Delayed // entries with a new high watermark; they stay in their wait lists, for records
 }
 
 // sessionPartition is a partition in a fetch session, with the request that added it.
 type sessionPartition struct {
-	replica *Replica
-	request replica.FetchPartition
+	replica    *Replica
+	request    replica.FetchPartition
+	isDeferred bool // the entry has been added to SessionState.deferred
 }
 
-// Init initializes the state with a session. wake is called whenever a partition becomes ready.
+// Init initializes the state with a session. wake is called whenever a partition becomes ready,
+// and when [SessionState.HasDeferred] becomes true.
 func (s *SessionState) Init(follower partition.BrokerID, session *replica.FetchSession[*Delayed], wake func()) {
 	s.follower, s.session, s.wakeDelayedFetch = follower, session, wake
 }
@@ -57,6 +60,14 @@ func (s *SessionState) HasReady() bool {
 	return s.session.HasReady()
 }
 
+// HasDeferred reports whether a partition has a new high watermark that did not make it ready. The
+// next response carries it, and the host must limit the wait for that as after [Waker.Soon].
+func (s *SessionState) HasDeferred() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.deferred) > 0
+}
+
 // Dropped reports whether [SessionState.Drop] has been called.
 func (s *SessionState) Dropped() bool {
 	s.mu.Lock()
@@ -81,6 +92,10 @@ func (s *SessionState) IdleSince(then time.Time) bool {
 // Watch adds a partition to the session and to its replica's wait list. If the partition already
 // has an update, it becomes ready immediately.
 func (s *SessionState) Watch(n replica.FetchNumber, part *Part, req replica.FetchPartition) {
+	s.watch(n, part, req, false)
+}
+
+func (s *SessionState) watch(n replica.FetchNumber, part *Part, req replica.FetchPartition, deferHighWatermark bool) {
 	var m struct { // one allocation for both
 		Delayed
 		sessionPartition
@@ -90,7 +105,7 @@ func (s *SessionState) Watch(n replica.FetchNumber, part *Part, req replica.Fetc
 	m.Delayed = Delayed{
 		Bell: s, Role: part.Role, fetchSessionPartition: &m.sessionPartition,
 		Parked: replica.Delayed{
-			Follower: s.follower, Number: n, High: req.HighWatermark, End: req.Fetch, Cold: true, Start: req.Start,
+			Follower: s.follower, Number: n, High: req.HighWatermark, End: req.Fetch, Cold: !deferHighWatermark, Start: req.Start,
 			Uncommitted: part.Uncommitted,
 		},
 	}
@@ -119,8 +134,23 @@ func (s *SessionState) Ring(p *Delayed) {
 	}
 }
 
-// Soon implements [Waker]. It does nothing, because session entries are never [replica.ReadySoon].
+// Soon implements [Waker]. It does nothing, because a session needs to know the entry; see deferEntry.
 func (s *SessionState) Soon() {}
+
+// deferEntry adds an entry that is [replica.ReadySoon] to the next response.
+func (s *SessionState) deferEntry(p *Delayed) {
+	s.mu.Lock()
+	isFirst := false
+	if !p.fetchSessionPartition.isDeferred {
+		p.fetchSessionPartition.isDeferred = true
+		isFirst = len(s.deferred) == 0
+		s.deferred = append(s.deferred, p)
+	}
+	s.mu.Unlock()
+	if isFirst {
+		s.wakeDelayedFetch()
+	}
+}
 
 // Left implements [Waker] by removing the entry from the session.
 func (s *SessionState) Left(p *Delayed) {
@@ -129,9 +159,14 @@ func (s *SessionState) Left(p *Delayed) {
 	s.session.Unwatch(p.fetchSessionPartition.request.ID, p)
 }
 
-// Take removes and returns all ready partitions.
+// Take removes and returns all ready partitions, followed by those with a deferred high watermark.
 func (s *SessionState) Take() []Part {
 	s.mu.Lock()
+	for _, p := range s.deferred {
+		s.session.MarkReady(p.fetchSessionPartition.request.ID, p)
+	}
+	clear(s.deferred)
+	s.deferred = s.deferred[:0]
 	ready := s.session.Take()
 	s.mu.Unlock()
 	list := make([]Part, len(ready))
@@ -189,7 +224,7 @@ func (s *SessionState) Add(q *Request, part *Part, req *replica.FetchPartition) 
 	if part.MustRespondNow() || !part.Read {
 		q.Parts = append(q.Parts, *part)
 	} else {
-		s.Watch(q.Number, part, *req)
+		s.watch(q.Number, part, *req, q.DeferInSession)
 	}
 }
 

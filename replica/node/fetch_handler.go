@@ -102,7 +102,10 @@ func (n *Node) awaitFollowerRegistration(ctx context.Context, req *replica.Fetch
 }
 
 func fetchParams(req *replica.FetchRequest) replica.Serving {
-	return replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), Least: int(req.MinBytes)}
+	return replica.Serving{
+		Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), Least: int(req.MinBytes),
+		DeferInSession: req.DeferInSession,
+	}
 }
 
 // findReplicas stores the local replica for each partition of a fetch in s.replicas. It reports

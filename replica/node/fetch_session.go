@@ -43,7 +43,7 @@ func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchReq
 	n.awaitLeaderEpochs(ctx, req.Partitions)
 	now := time.Now()
 	s := new(activeFetch)
-	s.Serving = replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes)}
+	s.Serving = replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), DeferInSession: req.DeferInSession}
 	for i := range req.Partitions {
 		p, part := &req.Partitions[i], new(local.Part)
 		if !s.processFetchPartition(ctx, now, n.replica(p.ID), part, req, p) {
@@ -68,8 +68,8 @@ func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchReq
 }
 
 // waitForUpdate blocks until a partition has an update, another request queues behind this one, or
-// the timeout expires. It returns false if the response cannot be delivered, because the session
-// was dropped or a context was canceled.
+// the timeout expires. A deferred high watermark shortens the timeout. The result is false if the
+// response cannot be delivered, because the session was dropped or a context was canceled.
 func (k *fetchSession) waitForUpdate(ctx context.Context, n *Node, timeout time.Duration) bool {
 	defer n.tickers.periodicTasks.Request() // the session may expire after this request
 	if timeout <= 0 {
@@ -81,10 +81,18 @@ func (k *fetchSession) waitForUpdate(ctx context.Context, n *Node, timeout time.
 		k.timer.Reset(timeout)
 	}
 	defer k.timer.Stop()
+	shortened := false
 	for !k.shouldRespond() {
+		if !shortened && k.HasDeferred() {
+			shortened = true
+			k.timer.Reset(remoteHighWatermarkDelay)
+		}
 		select {
 		case <-k.wake:
 		case <-k.timer.C:
+			if shortened {
+				return ctx.Err() == nil
+			}
 			k.parked.Store(true)
 			idle.Park(ctx, n.WhileIdle).Wait(ctx, k.wake)
 			k.parked.Store(false)

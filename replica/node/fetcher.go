@@ -24,15 +24,16 @@ type fetcher struct {
 	leader           partition.BrokerID
 	requestBuildLock chan struct{} // semaphore: held while a request is being built
 
-	mu             sync.Mutex // guards the fields below; held only briefly
-	scheduler      *replica.FetchScheduler[*Replica]
-	loops          [replica.Ack + 1]fetchLoop
-	flushWait      flushWait
-	adaptiveLimits pace.Pace     // request size and timeout, adapted to the link to the leader
-	copyPacer      catchup.Pacer // sizes the full fetches that copy a backlog
-	starved        partition.ID  // lags, but got no records from the last full fetch; zero if there is none
-	minTimeout     time.Duration // of full fetches; grows until that partition is served, whatever else arrives
-	lastPoll       *idle.Poll    // of the latest incremental fetch; nil if a full fetch has begun since
+	mu               sync.Mutex // guards the fields below; held only briefly
+	scheduler        *replica.FetchScheduler[*Replica]
+	loops            [replica.Ack + 1]fetchLoop
+	flushWait        flushWait     // of the full loop
+	sessionFlushWait flushWait     // of the incremental loop
+	adaptiveLimits   pace.Pace     // request size and timeout, adapted to the link to the leader
+	copyPacer        catchup.Pacer // sizes the full fetches that copy a backlog
+	starved          partition.ID  // lags, but got no records from the last full fetch; zero if there is none
+	minTimeout       time.Duration // of full fetches; grows until that partition is served, whatever else arrives
+	lastPoll         *idle.Poll    // of the latest incremental fetch; nil if a full fetch has begun since
 }
 
 // followedReplica is the scheduler's handle for a replica.
@@ -53,15 +54,23 @@ type fetchLoop struct {
 const (
 	maxFetchBytes          = 8 << 20 // per fetch
 	maxPartitionFetchBytes = 1 << 20 // per partition in a fetch
+
+	// manyPartitions is the number of active partitions of a leader in another process from which
+	// incremental fetches are cheaper than full ones.
+	manyPartitions = 128
 )
 
 func newFetcher(c *sharedNodeState, leader partition.BrokerID) *fetcher {
+	cfg := replica.FetchSchedulerConfig{
+		Self: c.self, Wait: c.cfg.FetchWait, MaxBytes: maxFetchBytes, PartitionBytes: maxPartitionFetchBytes,
+		Remote: !idle.IsUndisturbed(c.peers),
+	}
+	if cfg.Remote {
+		cfg.ManyPartitions = manyPartitions
+	}
 	f := &fetcher{
 		sharedNodeState: c, leader: leader, requestBuildLock: make(chan struct{}, 1), adaptiveLimits: pace.New(maxFetchBytes, c.cfg.CallTimeout),
-		scheduler: replica.NewFetchScheduler[*Replica](replica.FetchSchedulerConfig{
-			Self: c.self, Wait: c.cfg.FetchWait, MaxBytes: maxFetchBytes, PartitionBytes: maxPartitionFetchBytes,
-			Remote: !idle.IsUndisturbed(c.peers),
-		}),
+		scheduler: replica.NewFetchScheduler[*Replica](cfg),
 	}
 	for kind := range f.loops {
 		f.loops[kind].run = func() {
@@ -114,7 +123,9 @@ func (f *fetcher) fetchNow(m *followedReplica) {
 // The caller must own the replica.
 func (f *fetcher) ackFlushedOffset(r *Replica) {
 	f.mu.Lock()
-	f.unlockAndExecute(f.scheduler.Ack(r.fetchHandle, f.flushWait.flushed(r) || f.flushEveryAppend))
+	fullWaits := f.flushWait.flushed(r)
+	incrementalWaits := f.sessionFlushWait.flushed(r)
+	f.unlockAndExecute(f.scheduler.Ack(r.fetchHandle, fullWaits || incrementalWaits || f.flushEveryAppend))
 }
 
 // unlockAndExecute interrupts and starts fetch loops as the scheduler has decided. The caller must

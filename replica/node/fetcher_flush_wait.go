@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxFlushWait bounds how long a slow disk can delay the next full fetch.
+	// maxFlushWait bounds how long a slow disk can delay the next fetch.
 	maxFlushWait = 5 * time.Millisecond
 
 	// maxFlushWaitBytes is the size of a response above which the next transfer should rather overlap
@@ -28,9 +28,9 @@ const (
 	ackYields = 16
 )
 
-// A flushWait delays the next full fetch until the records of a small response are flushed. That
+// A flushWait delays a loop's next fetch until the records of a small response are flushed. That
 // fetch then carries their acks, which saves the ack requests, and it returns all that has arrived
-// meanwhile, for one fsync. The fetcher's mutex guards unflushed, and the full loop owns the other fields.
+// meanwhile, for one fsync. The fetcher's mutex guards unflushed, and the loop owns the other fields.
 type flushWait struct {
 	unflushed map[*Replica]struct{}
 	done      chan struct{} // capacity 1; signaled when unflushed becomes empty
@@ -106,21 +106,35 @@ func (w *flushWait) end() {
 	}
 }
 
+// flushWaitOf returns the wait of a round's loop, or nil unless the round carries the active partitions.
+func (f *fetcher) flushWaitOf(r *fetchRound) *flushWait {
+	switch {
+	case r.plan.Lane == replica.Full:
+		return &f.flushWait
+	case r.plan.Lane == replica.Incremental && r.resp.DeferInSession:
+		return &f.sessionFlushWait
+	default:
+		return nil
+	}
+}
+
 // beginFlushWait reports whether the caller must call awaitFlushes after it has applied the response.
 func (f *fetcher) beginFlushWait(now time.Time, r *fetchRound, data [][]byte) bool {
-	if r.plan.Lane != replica.Full || f.flushEveryAppend || len(data) == 0 || f.syncsAreSlow() && !f.flushWait.suitsSlowDisk(now) {
+	w := f.flushWaitOf(r)
+	if w == nil || f.flushEveryAppend || len(data) == 0 || (f.syncsAreSlow() && !w.suitsSlowDisk(now)) {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.flushWait.begin(&r.plan, data)
+	return w.begin(&r.plan, data)
 }
 
-func (f *fetcher) awaitFlushes(ctx context.Context) {
-	f.flushWait.wait(ctx)
+func (f *fetcher) awaitFlushes(r *fetchRound) {
+	w := f.flushWaitOf(r)
+	w.wait(r.ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.flushWait.end()
+	w.end()
 }
 
 // gatherAcks precedes an ack request. One fsync of the journal completes the flushes of many replicas, and the acks of all

@@ -135,7 +135,7 @@ func (f *fetcher) fetchAndApply(r *fetchRound) error {
 	f.recordThroughput(r.plan.Lane, data, now.Sub(r.sentAt))
 	f.reportResponseToScheduler(now, r, data)
 	if f.beginFlushWait(now, r, data) {
-		defer f.awaitFlushes(r.ctx)
+		defer f.awaitFlushes(r)
 	}
 	for i := range r.plan.Asks {
 		if a := &r.plan.Asks[i]; a.News {

@@ -28,6 +28,7 @@ func (p *brokerProcess) admitFetch(follower *brokerProcess, req replica.FetchReq
 
 // serveFetch handles a follower's fetch request.
 func (p *brokerProcess) serveFetch(req replica.FetchRequest, respond func(*fetchResult)) {
+	req.DeferInSession = req.DeferInSession && !p.w.ignoresBehind(p.id) // that release skips both fields
 	var session *fetchSession
 	if req.Cold {
 		if session = p.sessionFor(req); session == nil {
@@ -58,6 +59,7 @@ func (p *brokerProcess) serveFetch(req replica.FetchRequest, respond func(*fetch
 func (p *brokerProcess) serveFullFetch(req replica.FetchRequest, respond func(*fetchResult)) {
 	s := p.newPendingFetch(time.Duration(req.MaxWaitMs)*time.Millisecond, replica.Serving{
 		Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), Least: int(req.MinBytes),
+		DeferInSession: req.DeferInSession,
 	})
 	s.respond = func() { respond(s.result()) }
 	ackOnly := true

@@ -44,7 +44,9 @@ func (p *brokerProcess) sessionFor(req replica.FetchRequest) *fetchSession {
 // roles of its partitions.
 func (p *brokerProcess) serveIncrementalFetch(sess *fetchSession, req replica.FetchRequest, respond func(*fetchResult)) {
 	timeout := time.Duration(req.MaxWaitMs) * time.Millisecond
-	s := p.newPendingFetch(timeout, replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes)})
+	s := p.newPendingFetch(timeout, replica.Serving{
+		Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), DeferInSession: req.DeferInSession,
+	})
 	for _, part := range req.Partitions {
 		at := p.handleFetchPartition(req, part)
 		sess.Add(&s.Request, &at, &part)
@@ -84,12 +86,22 @@ func (sess *fetchSession) waitForUpdate(timeout time.Duration, done func(alive b
 	}
 	end := sess.completeFetch
 	sess.p.w.scheduleCancelable(&completed, timeout, sess.p.broker, needsResponsiveDisk, "wait over", func() { end(!sess.Dropped()) })
+	if sess.HasDeferred() {
+		sess.wake()
+	}
 }
 
+// wake completes the delayed fetch, after a short delay if it has only high watermarks to report.
 func (sess *fetchSession) wake() {
-	if end := sess.completeFetch; end != nil {
-		sess.p.w.schedule(0, sess.p.broker, needsResponsiveDisk, "woken", func() { end(!sess.Dropped()) })
+	end := sess.completeFetch
+	if end == nil {
+		return
 	}
+	var delay time.Duration
+	if sess.HasDeferred() && !sess.HasReady() {
+		delay = replica.HighWatermarkDelay
+	}
+	sess.p.w.schedule(delay, sess.p.broker, needsResponsiveDisk, "woken", func() { end(!sess.Dropped()) })
 }
 
 // close drops the session with all its wait list entries, and fails the delayed fetch, if any.

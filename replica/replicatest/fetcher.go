@@ -32,7 +32,7 @@ func (p *brokerProcess) fetcher(leader partition.BrokerID) *fetcher {
 	}
 	f := &fetcher{p: p, leader: leader, scheduler: replica.NewFetchScheduler[*simReplica](replica.FetchSchedulerConfig{
 		Self: p.id, Wait: fetchMaxWait, MaxBytes: maxFetchBytes, PartitionBytes: p.w.config.partitionFetchBytes,
-		Remote: p.w.hasRemoteFollowers(),
+		Remote: p.w.hasRemoteFollowers(), ManyPartitions: p.w.manyPartitions(),
 	})}
 	p.fetchers = append(p.fetchers, f)
 	return f
@@ -219,6 +219,9 @@ func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchR
 	f.runSchedulerActions(actions)
 	if r.Lane == replica.Incremental {
 		f.p.w.checker.counts.Cold++
+		if got.resp.DeferInSession {
+			f.p.w.checker.counts.Deferring++
+		}
 	}
 	for i := range r.Asks {
 		if a := &r.Asks[i]; a.News {

@@ -61,6 +61,7 @@ type Counts struct {
 	Settled   int // checks of a compacted key against the winner of a lossy election
 	Deleted   int // record deletions confirmed to an operator
 	Cold      int // responses to incremental fetches
+	Deferring int // those among them with DeferInSession
 	Compacted int // records removed by compaction
 	Anew      int // replicas discarded in order to be rebuilt
 
@@ -180,6 +181,15 @@ const firstLargeSeed = 1_000_000
 
 // hasRemoteFollowers reports whether brokers fetch as between processes.
 func (w *World) hasRemoteFollowers() bool { return w.opt.Seed >= firstLargeSeed && w.opt.Seed%4 < 2 }
+
+// manyPartitions returns [replica.FetchSchedulerConfig.ManyPartitions]. A quarter of the seeds with remote
+// followers have a threshold that the few simulated partitions reach.
+func (w *World) manyPartitions() int {
+	if !w.hasRemoteFollowers() || w.opt.Seed%8 != 0 {
+		return 0
+	}
+	return 1 + int(w.opt.Seed/8%2)
+}
 
 // Run simulates one seed to its end, or to the first invariant violation.
 func Run(opt Options) Result {
