@@ -185,10 +185,11 @@ func (w *World) hasRemoteFollowers() bool { return w.opt.Seed >= firstLargeSeed 
 // manyPartitions returns [replica.FetchSchedulerConfig.ManyPartitions]. A quarter of the seeds with remote
 // followers have a threshold that the few simulated partitions reach.
 func (w *World) manyPartitions() int {
-	if !w.hasRemoteFollowers() || w.opt.Seed%8 != 0 {
+	isChosen := w.opt.Seed%16 == 0 || w.opt.Seed%16 == 9 // odd seeds have other kinds of faults
+	if !w.hasRemoteFollowers() || !isChosen {
 		return 0
 	}
-	return 1 + int(w.opt.Seed/8%2)
+	return 1 + int(w.opt.Seed/16%2)
 }
 
 // Run simulates one seed to its end, or to the first invariant violation.
