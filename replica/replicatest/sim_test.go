@@ -373,7 +373,7 @@ func (c *Counts) add(o Counts) {
 	c.Settled += o.Settled
 	c.Deleted += o.Deleted
 	c.Cold += o.Cold
-	c.Deferring += o.Deferring
+	c.deferring += o.deferring
 	c.Compacted += o.Compacted
 	c.Anew += o.Anew
 	c.DisksRolledBack += o.DisksRolledBack
