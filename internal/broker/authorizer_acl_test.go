@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
@@ -42,6 +43,11 @@ func (b *testBroker) enforce(t *testing.T, entries ...acl.Entry) {
 func (b *testBroker) denial(t *testing.T, f transport.Frame) string {
 	resp, _, err := b.call(t, "", f)
 	require.NoError(t, err)
+	if f.Kind == protocol.ProduceMany.Kind {
+		shared, err := multiproduce.DecodeResponse(resp.Head)
+		require.NoError(t, err)
+		return shared.Results[0].Denial
+	}
 	if text := string(bytes.Join(resp.Data, nil)); strings.Contains(text, "lacks the permission") {
 		return text
 	}
@@ -65,13 +71,14 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 	commits, deletions := []offsets.PartitionCommit{{ID: rides}}, []offsets.PartitionCommit{{ID: rides, Offset: -1}}
 	allTopics, allGroups := allow(acl.Describe, acl.Topic, "*"), allow(acl.Describe, acl.Group, "*")
 	return []aclRule{
-		rule("Metadata SyncMetadata Ping ListGroups ListTransactions", nil),
+		rule("Metadata SyncMetadata Ping ListGroups ListTransactions AwaitProduce", nil),
 		rule("CreateTopic", &partition.CreateTopicRequest{Config: samsa.TopicConfig{Name: topics.Offsets}}),
 		rule("SyncMetadata", &protocol.SyncRequest{Operation: acl.Write, Resource: onRides(0).Resource}, onRides(acl.Write)),
 
-		rule("Produce ProduceIf", nil, onRides(acl.Write)),
+		rule("Produce ProduceIf ProduceMany", nil, onRides(acl.Write)),
 		rule("Produce", &partition.ProduceRequest{ID: rides, Transaction: "t"}, onRides(acl.Write), transact),
 		rule("Produce", &partition.ProduceRequest{ID: jobs}, onRides(acl.Write), allow(acl.Write, acl.Topic, topics.JobTableTopic("rides"))),
+		rule("ProduceMany", produceMany(jobs), onRides(acl.Write), allow(acl.Write, acl.Topic, topics.JobTableTopic("rides"))),
 		rule("Read ReadSession", nil, onRides(acl.Read), allow(acl.Read, acl.Topic, "fares")),
 		rule("LookUpKeys FindCommittedEnd", nil, onRides(acl.Read)),
 		rule("PartitionInfo FindTime FindMaxTime", nil, onRides(acl.Describe)),
@@ -134,7 +141,7 @@ func checkACLRule(t *testing.T, kind transport.Kind, index int) {
 	if cases := authorizationCases(rides, b.createTopic(t, "fares")); rule.request == nil {
 		rule.request = cases[slices.IndexFunc(cases, func(c authorizationCase) bool { return c.kind == kind })].request
 	}
-	f := transport.Frame{Kind: kind, Head: encode(rule.request)}
+	f := requestFrame(kind, rule.request)
 	for _, need := range rule.needs {
 		need.Deny = true
 		b.enforce(t, need, allow(acl.All, acl.Topic, "*"), allow(acl.All, acl.Group, "*"), allow(acl.All, acl.TransactionalID, "*"), allow(acl.Alter, acl.Cluster, acl.ClusterName))

@@ -41,6 +41,7 @@ func TestBrokerThatHasNotCaughtUpRedirectsClients(t *testing.T) {
 			require.Equal(t, encode(want), resp.Head)
 		}
 		requireResponse(protocol.Produce.RequestFrame(partition.ProduceRequest{ID: rides}), &partition.ProduceResponse{Code: partition.NotLeader})
+		requireResponse(requestFrame(protocol.ProduceMany.Kind, produceMany(rides)), partResults(partition.NotLeader))
 		requireResponse(protocol.Read.RequestFrame(partition.ReadRequest{Partitions: []partition.ReadPartition{{ID: rides}}}),
 			&partition.ReadResponse{Partitions: []partition.ReadAnswer{{Code: partition.NotLeader}}})
 		requireResponse(protocol.FetchOffsets.RequestFrame(offsets.FetchRequest{Group: "g"}), &offsets.FetchResponse{Code: partition.NotCoordinator})

@@ -18,6 +18,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/keylookup"
+	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/repair"
 	"github.com/samsalog/samsa/internal/share"
@@ -103,6 +104,34 @@ func encode(m message) []byte {
 	return w.Bytes()
 }
 
+// requestFrame encodes a request. Each part of a ProduceMany request gets an empty batch, because their
+// number is checked before the permissions.
+func requestFrame(kind transport.Kind, request message) transport.Frame {
+	f := transport.Frame{Kind: kind, Head: encode(request)}
+	if shared, ok := request.(*multiproduce.Request); ok {
+		f.Data = make([][]byte, len(shared.Parts))
+	}
+	return f
+}
+
+// produceMany returns a request with one part for each partition.
+func produceMany(ids ...partition.ID) *multiproduce.Request {
+	var req multiproduce.Request
+	for _, id := range ids {
+		req.Parts = append(req.Parts, partition.ProduceRequest{ID: id})
+	}
+	return &req
+}
+
+// partResults returns a response with one code for each part.
+func partResults(codes ...partition.Code) *multiproduce.Response {
+	var resp multiproduce.Response
+	for i, code := range codes {
+		resp.Results = append(resp.Results, multiproduce.Result{Part: i, ProduceResponse: partition.ProduceResponse{Code: code}})
+	}
+	return &resp
+}
+
 // An authorizationCase describes how a broker treats a request from a client without any rights.
 type authorizationCase struct {
 	name               string         // starts with the name of the method
@@ -151,6 +180,8 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 			&partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: denied}}, 0,
 		},
 		{"Produce to an unknown topic", 34, &partition.ProduceRequest{ID: unknown}, nil, &partition.ProduceResponse{Code: partition.UnknownTopic}, 0},
+		{"ProduceMany", 92, produceMany(rides, unknown), on("rides", "", samsa.OpWrite), partResults(denied, partition.UnknownTopic), 0},
+		{"AwaitProduce", 93, &multiproduce.AwaitRequest{Ticket: multiproduce.Ticket{1}, Parts: []int{0}}, nil, nil, 0},
 		{"Read", 35, &partition.ReadRequest{Partitions: reads}, readChecks, &readDenied, 4},
 		{"PartitionInfo", 36, &partition.InfoRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.InfoResponse{Code: denied}, 0},
 		{"GroupHeartbeat", 37, &group.HeartbeatRequest{Group: "g", Member: "m"}, on("", "g", samsa.OpJoin), &group.HeartbeatResponse{Code: denied}, 0},
@@ -221,7 +252,7 @@ func forEachCase(t *testing.T, test func(*testing.T, *testBroker, authorizationC
 			synctest.Test(t, func(t *testing.T) {
 				b := openBroker(t)
 				c := authorizationCases(b.createTopic(t, "rides"), b.createTopic(t, "fares"))[i]
-				test(t, b, c, transport.Frame{Kind: c.kind, Head: encode(c.request)})
+				test(t, b, c, requestFrame(c.kind, c.request))
 			})
 		})
 	}
