@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/keylookup"
+	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/repair"
 	"github.com/samsalog/samsa/internal/share"
@@ -57,6 +58,16 @@ func writeAndRead(f *fixture) {
 	f.expect(call(f, protocol.ProduceIf, req, idempotentBatchOf(f.next())).First == end)
 	_, data := callForData(f, protocol.Read, partition.ReadRequest{MaxBytes: 1 << 20, Partitions: readFrom(f.id, end)})
 	f.expect(data[0])
+}
+
+// produceMany leaves a part pending, by pausing the follower until the first response.
+func produceMany(f *fixture) {
+	req := multiproduce.Request{Parts: []partition.ProduceRequest{produceRequest(f.id), produceRequest(f.table)}}
+	req.Parts[1].Acks = samsa.AcksLeader
+	f.network.Pause("2")
+	first := call(f, protocol.ProduceMany, req, batchOf(nil), batchOf(nil))
+	f.network.Resume("2")
+	f.expect(call(f, protocol.AwaitProduce, multiproduce.AwaitRequest{Ticket: first.Ticket, Parts: []int{0}}).Results)
 }
 
 func readSession(f *fixture) {

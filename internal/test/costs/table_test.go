@@ -157,6 +157,8 @@ var samsaRows = []row{
 
 	{"samsa.Produce", writeAndRead, nil},
 	{"samsa.ProduceIf", writeAndRead, nil},
+	{"samsa.ProduceMany", produceMany, nil},
+	{"samsa.AwaitProduce", produceMany, nil},
 	{"samsa.Read", writeAndRead, nil},
 	{"samsa.ReadSession of all partitions", readSession, nil},
 	{"samsa.PartitionInfo", queryLeader, nil},
