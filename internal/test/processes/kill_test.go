@@ -35,7 +35,7 @@ func TestKilledBrokersLoseNoRecords(t *testing.T) {
 	c.startAll(ctx, program)
 	require.NoError(t, c.client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 6, Replicas: 3}))
 
-	w := &workload{cluster: c, stop: make(chan struct{})}
+	w := &workload{cluster: c, stop: make(chan struct{}), senderCount: maxSenders}
 	w.startClients(ctx)
 	seed, _ := sample.SeedRange(t, 1, 1)
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -33,6 +33,24 @@ func TestLatestReleaseInteroperatesWithThisOne(t *testing.T) {
 	p := buildReleaseBinaries(t, latestRelease)
 	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
 	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
+	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
+}
+
+// A leader of the earlier release rejects shared requests, also after a rollback, and no send notices.
+func (p releaseBinaries) testConcurrentSenders(t *testing.T) {
+	c := startMixedReleaseCluster(t, 1, []string{p.old})
+	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "t", Partitions: 16}))
+	ctx, cancel := context.WithCancel(c.ctx)
+	w := &workload{cluster: c.cluster, stop: make(chan struct{}), senderCount: maxSenders}
+	defer func() { cancel(); w.senders.Wait(); w.consumer.Wait() }()
+	w.startClients(ctx)
+	w.awaitProgress()
+	for _, program := range []string{p.new, p.old} {
+		c.restart(1, program, c.shutDownBroker)
+		w.awaitProgress()
+	}
+	w.stopAndVerify(cancel)
+	require.Empty(t, c.logsContaining(" ERROR "))
 }
 
 // The earlier release starts after a kill that has left acknowledged records only in the journal.

@@ -216,7 +216,7 @@ func (o *operator) awaitCluster(brokers []samsa.BrokerID, voters, replicas int) 
 }
 
 // ackedCounts returns the number of acknowledged records of each sender.
-func (w *workload) ackedCounts() [numSenders]int {
+func (w *workload) ackedCounts() [maxSenders]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.ackedBySender
@@ -224,7 +224,7 @@ func (w *workload) ackedCounts() [numSenders]int {
 
 // storedCounts reads the workload's topic from its start, and returns the number of records of each
 // sender. They must be in order, without gaps or duplicates.
-func (o *operator) storedCounts(client *samsa.Client) (counts [numSenders]int) {
+func (o *operator) storedCounts(client *samsa.Client) (counts [maxSenders]int) {
 	o.Helper()
 	for _, p := range client.Topic("t").Partitions() {
 		var info samsa.PartitionInfo

@@ -1,6 +1,7 @@
 package processes
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"sync"
@@ -11,21 +12,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const numSenders = 4
+const (
+	defaultSenders = 4
+	maxSenders     = 16 // enough for their batches to share requests
+)
 
 // A workload runs several senders, each of which produces numbered records synchronously to topic
 // "t", and a consumer group that verifies them.
 type workload struct {
 	*cluster
 	stop               chan struct{}
+	senderCount        int    // zero means defaultSenders
 	padding            []byte // appended to each record's value
 	senders, consumer  sync.WaitGroup
 	acked              atomic.Int64
 	maxAckGap, lastAck atomic.Int64 // in nanoseconds: longest time between acknowledgements; time of the latest one
 
 	mu            sync.Mutex
-	ackedBySender [numSenders]int            // number of acknowledged records per sender
-	received      [numSenders][]samsa.Offset // offsets of the consumed records, by sender and sequence number
+	ackedBySender [maxSenders]int            // number of acknowledged records per sender
+	received      [maxSenders][]samsa.Offset // offsets of the consumed records, by sender and sequence number
 	redelivered   int                        // number of records that the group received more than once
 }
 
@@ -33,7 +38,8 @@ func (w *workload) startClients(ctx context.Context) {
 	w.lastAck.Store(time.Now().UnixNano())
 	producer, err := w.client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(w, err)
-	for s := range numSenders {
+	w.senderCount = cmp.Or(w.senderCount, defaultSenders)
+	for s := range w.senderCount {
 		w.senders.Go(func() { w.runSender(ctx, producer, s) })
 	}
 	consumer, err := w.client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
@@ -49,10 +55,10 @@ func (w *workload) startClients(ctx context.Context) {
 	})
 }
 
-// awaitProgress waits until more than 100 further records have been acknowledged.
+// awaitProgress waits until more than 25 further records per sender have been acknowledged.
 func (w *workload) awaitProgress() {
 	before := w.acked.Load()
-	w.await("records", func() bool { return w.acked.Load() > before+100 })
+	w.await("records", func() bool { return w.acked.Load() > before+int64(25*w.senderCount) })
 }
 
 // stopAndVerify stops the senders, waits until the group has received every acknowledged record, and then
