@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	fewMilliseconds = 6 * time.Millisecond // a commit, and the leader's wait for the other parts
-	stall           = 700 * time.Millisecond
+	healthyLatency = 6 * time.Millisecond // a commit, and the leader's wait for the other parts
+	stall          = 700 * time.Millisecond
 )
 
 var shortTimeout = setup{producer: samsa.ProducerConfig{DeliveryTimeout: stall}}
@@ -31,8 +31,8 @@ func (s *site) requireOnlySlowStalls(endFault func()) {
 	s.blockEightSends()
 	time.AfterFunc(stall, endFault)
 	outcomes := s.wave(s.t.Context())
-	s.requireAcked(outcomes[fast], fewMilliseconds)
-	s.requireAcked(outcomes[slow], stall+fewMilliseconds)
+	s.requireAcked(outcomes[fast], healthyLatency)
+	s.requireAcked(outcomes[slow], stall+healthyLatency)
 	require.GreaterOrEqual(s.t, outcomes[slow][0].took, stall, "the fault has had no effect")
 	require.Positive(s.t, s.count(awaitProduce))
 	require.Empty(s.t, s.resent())
@@ -112,7 +112,7 @@ func (s *site) requirePendingOutcomesUnknown(ctx context.Context, within time.Du
 	defer s.network.Resume("3")
 	began := time.Now()
 	outcomes := s.wave(ctx)
-	s.requireAcked(outcomes[fast], fewMilliseconds)
+	s.requireAcked(outcomes[fast], healthyLatency)
 	s.requireFailed(outcomes[slow], true)
 	require.LessOrEqual(s.t, time.Since(began), within)
 	require.Positive(s.t, s.count(awaitProduce))
@@ -129,7 +129,7 @@ func TestCanceledPendingPartReportsUnknownOutcome(t *testing.T) {
 
 func TestTimedOutPendingPartReportsUnknownOutcome(t *testing.T) {
 	forEachSetup(t, shortTimeout, func(t *testing.T, s *site) {
-		s.requirePendingOutcomesUnknown(t.Context(), stall+fewMilliseconds)
+		s.requirePendingOutcomesUnknown(t.Context(), stall+healthyLatency)
 		requireNoCallsLeft(t)
 	})
 }
@@ -137,7 +137,7 @@ func TestTimedOutPendingPartReportsUnknownOutcome(t *testing.T) {
 func TestRefusedAwaitReportsUnknownOutcome(t *testing.T) {
 	forEachSetup(t, shortTimeout, func(t *testing.T, s *site) {
 		s.fail(map[transport.Kind]error{awaitProduce: transport.ErrRefused, produce: transport.ErrRefused})
-		s.requirePendingOutcomesUnknown(t.Context(), stall+fewMilliseconds)
+		s.requirePendingOutcomesUnknown(t.Context(), stall+healthyLatency)
 	})
 }
 

@@ -149,7 +149,7 @@ func TestTopicDeniedByAuthorizeFailsAlone(t *testing.T) {
 func (s *site) requireOnlySlowDenied() []*outcome {
 	s.blockEightSends()
 	outcomes := s.wave(s.t.Context())
-	s.requireAcked(outcomes[fast], fewMilliseconds)
+	s.requireAcked(outcomes[fast], healthyLatency)
 	s.requireFailed(outcomes[slow], false)
 	for _, o := range outcomes[slow] {
 		require.ErrorIs(s.t, o.err, samsa.ErrDenied)
