@@ -26,6 +26,15 @@ func (r *ProducerRouter) CanStartAttempt(id partition.ID) bool {
 	return ok && !r.withoutSharedRequests.contains(leader.ID, leader.Epoch)
 }
 
+// RemoteLeader implements [optional.DispatchCluster].
+func (r *ProducerRouter) RemoteLeader(id partition.ID) partition.BrokerID {
+	st, ok := r.View.State(id)
+	if !ok || st.Leader == r.LocalBroker {
+		return partition.NoBroker
+	}
+	return st.Leader
+}
+
 // StartAttempt implements [optional.DispatchCluster].
 func (r *ProducerRouter) StartAttempt(req partition.ProduceRequest, batch log.Batch, notify func()) attemptWait {
 	id := req.ID

@@ -87,7 +87,8 @@ func (r *ProducerRouter) tryShareRequest(st partition.State, req partition.Produ
 }
 
 // SendRequests implements [optional.DispatchCluster].
-func (r *ProducerRouter) SendRequests() {
+func (r *ProducerRouter) SendRequests() bool {
+	sent := len(r.collected) > 0
 	for _, request := range r.collected {
 		request.sender.open = nil
 		go func() {
@@ -97,6 +98,7 @@ func (r *ProducerRouter) SendRequests() {
 	}
 	clear(r.collected)
 	r.collected = r.collected[:0]
+	return sent
 }
 
 // Produce implements [multiproduce.Sender].

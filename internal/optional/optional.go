@@ -41,12 +41,15 @@ type PartitionAvailability interface {
 type DispatchCluster interface {
 	// CanStartAttempt reports whether StartAttempt is likely to succeed for a partition.
 	CanStartAttempt(id partition.ID) bool
+	// RemoteLeader returns a partition's leader, or NoBroker if there is none or it is the client's own broker.
+	RemoteLeader(id partition.ID) partition.BrokerID
 	// StartAttempt begins the work of produce.Cluster.Produce. If wait is nil, nothing was written.
 	// Otherwise the caller must call SendRequests, and then wait once, which returns what Produce would.
 	// Until then, notify is called as soon as wait would not block. It must not block.
 	StartAttempt(req partition.ProduceRequest, batch log.Batch, notify func()) (wait func(context.Context) (partition.ProduceResponse, error))
 	// SendRequests sends the attempts that StartAttempt has collected, at most one for each partition.
-	SendRequests()
+	// It reports whether there were any.
+	SendRequests() bool
 }
 
 // A BufferedAppender is a broker that can append some batches to memory. Its methods never wait.

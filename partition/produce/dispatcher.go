@@ -42,6 +42,8 @@ type dispatcher struct {
 	// The running goroutine owns these fields.
 	spareInbox dispatcherInbox
 	waiting    map[*dispatchedAttempt]struct{}
+	lanes      lanes
+	waveTimer  *time.Timer // ends the shortest wait of a lane
 }
 
 // A dispatcherInbox holds the events that have arrived since the dispatcher last took them.
@@ -49,6 +51,7 @@ type dispatcherInbox struct {
 	queues   []*partitionQueue // their sender role has passed to the dispatcher
 	finished []*dispatchedAttempt
 	sweep    bool
+	waveDue  bool // waveTimer has expired
 }
 
 // A dispatchedAttempt is the first attempt of a batch, which the dispatcher has started.
@@ -57,6 +60,7 @@ type dispatchedAttempt struct {
 	queue *partitionQueue
 	batch *batch
 	began time.Time
+	lane  *lane
 	wait  func(context.Context) (partition.ProduceResponse, error)
 }
 
@@ -64,6 +68,7 @@ type dispatchedAttempt struct {
 // goroutine could not do for all partitions, or if its senders wait for no fsync.
 func (d *dispatcher) init(p *Producer) {
 	d.producer = p
+	d.lanes = make(lanes)
 	if p.cfg.Linger == 0 && p.cfg.Compression == log.NoCompression && p.cfg.Acks != partition.AcksNone {
 		d.cluster, _ = p.cluster.(optional.DispatchCluster)
 	}
@@ -113,19 +118,28 @@ func (d *dispatcher) ensureRunning() {
 func (d *dispatcher) run() {
 	stack.Grow()
 	for in, ok := d.takeInbox(); ok; in, ok = d.takeInbox() {
+		now := d.producer.clock.now()
+		returned := d.producer.returnedSyncCalls.Load()
 		for _, a := range in.finished {
-			if d.stopWaitingFor(a) && a.finish() {
+			a.lane.recordResponse(now, a.began)
+			if !d.stopWaitingFor(a) {
+				continue
+			}
+			if a.lane.takesPartInWaves() {
+				returned += int64(len(a.batch.callbackEntries))
+			}
+			if a.finish() {
 				in.queues = append(in.queues, a.queue)
 			}
 		}
 		if in.sweep {
 			d.sweep()
 		}
+		d.producer.yieldUntilReturned(returned)
 		d.producer.yieldToBurst()
-		for _, q := range in.queues {
-			d.sendNextBatch(q)
-		}
-		d.cluster.SendRequests()
+		in.queues = d.takeQueues(in.queues)
+		d.addToLanes(now, in.queues)
+		d.sendWave()
 		clear(in.queues)
 		clear(in.finished)
 		d.spareInbox = dispatcherInbox{queues: in.queues[:0], finished: in.finished[:0]}
@@ -140,11 +154,21 @@ func (d *dispatcher) takeInbox() (dispatcherInbox, bool) {
 		d.setTimer()
 	}
 	in := d.inbox
-	d.running = len(in.queues) > 0 || len(in.finished) > 0 || in.sweep
+	d.running = len(in.queues) > 0 || len(in.finished) > 0 || in.sweep || in.waveDue
 	if d.running {
 		d.inbox = d.spareInbox
 	}
 	return in, d.running
+}
+
+// takeQueues appends the queues that have arrived since takeInbox.
+func (d *dispatcher) takeQueues(queues []*partitionQueue) []*partitionQueue {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	queues = append(queues, d.inbox.queues...)
+	clear(d.inbox.queues)
+	d.inbox.queues = d.inbox.queues[:0]
+	return queues
 }
 
 // setTimer schedules the next sweep. The caller holds mu.
@@ -176,25 +200,27 @@ func (d *dispatcher) sweep() {
 }
 
 // sendNextBatch starts the delivery of the queue's next batch, or releases the sender role if there is none.
-func (d *dispatcher) sendNextBatch(q *partitionQueue) {
+// It reports whether the dispatcher now waits for that batch.
+func (d *dispatcher) sendNextBatch(now time.Time, q *partitionQueue, l *lane) (started bool) {
 	b := q.nextBatch(false)
 	if b == nil {
-		return
+		return false
 	}
-	a := d.tryStartAttempt(q, b)
+	a := d.tryStartAttempt(now, q, b)
 	if a == nil {
 		go q.deliverBatchesFrom(b)
-		return
+		return false
 	}
+	a.lane = l
 	if d.waiting == nil {
 		d.waiting = make(map[*dispatchedAttempt]struct{})
 	}
 	d.waiting[a] = struct{}{}
+	return true
 }
 
 // tryStartAttempt starts the first attempt of b. It returns nil if nothing was written.
-func (d *dispatcher) tryStartAttempt(q *partitionQueue, b *batch) *dispatchedAttempt {
-	now := d.producer.clock.now()
+func (d *dispatcher) tryStartAttempt(now time.Time, q *partitionQueue, b *batch) *dispatchedAttempt {
 	timeout := min(q.attemptTimeout(b), b.deadline.Sub(now))
 	if !b.suitsDispatcher() || timeout < minDispatchedTimeout || q.abandonReason(now, b) != nil || q.mayBeIntercepted() {
 		return nil

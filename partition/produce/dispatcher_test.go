@@ -22,7 +22,12 @@ type bufferingCluster struct {
 	ackDelay time.Duration
 	refuses  func(n int32) bool           // whether the nth call of StartAttempt writes nothing
 	code     func(n int32) partition.Code // the result of the nth call
+	leader   func(partition.ID) partition.BrokerID
 	calls    atomic.Int32
+
+	extraDelay map[partition.BrokerID]time.Duration // by leader
+	unsent     bool                                 // an attempt for another broker awaits SendRequests
+	requests   atomic.Int32                         // calls of SendRequests that had new attempts
 }
 
 func newBufferingCluster(ackDelay time.Duration) *bufferingCluster {
@@ -30,14 +35,24 @@ func newBufferingCluster(ackDelay time.Duration) *bufferingCluster {
 		fakeCluster: newFakeCluster(), ackDelay: ackDelay,
 		refuses: func(int32) bool { return false },
 		code:    func(int32) partition.Code { return partition.OK },
+		leader:  func(partition.ID) partition.BrokerID { return partition.NoBroker },
 	}
 	c.partitions = 2 * minSyncCallsForBurst
 	c.delay = time.Millisecond
 	return c
 }
 
-func (c *bufferingCluster) CanStartAttempt(partition.ID) bool { return true }
-func (c *bufferingCluster) SendRequests()                     {}
+func (c *bufferingCluster) CanStartAttempt(partition.ID) bool               { return true }
+func (c *bufferingCluster) RemoteLeader(id partition.ID) partition.BrokerID { return c.leader(id) }
+
+func (c *bufferingCluster) SendRequests() bool {
+	sent := c.unsent
+	c.unsent = false
+	if sent {
+		c.requests.Add(1)
+	}
+	return sent
+}
 
 func (c *bufferingCluster) StartAttempt(req partition.ProduceRequest, b log.Batch, notify func()) func(context.Context) (partition.ProduceResponse, error) {
 	n := c.calls.Add(1)
@@ -51,7 +66,8 @@ func (c *bufferingCluster) StartAttempt(req partition.ProduceRequest, b log.Batc
 		return nil
 	}
 	result := make(chan partition.Code, 1)
-	time.AfterFunc(c.ackDelay, func() {
+	c.unsent = c.unsent || c.leader(req.ID) != partition.NoBroker
+	time.AfterFunc(c.ackDelay+c.extraDelay[c.leader(req.ID)], func() {
 		result <- c.code(n)
 		notify()
 	})

@@ -41,10 +41,11 @@
 // A partition has a goroutine only while it has batches. An uncontended call of [Producer.SendSync]
 // or [Producer.SendIf] sends its batch on the calling goroutine. While many calls of SendSync are
 // waiting, one goroutine sends the batches of all partitions that the client's own broker appends to
-// memory, and the small batches for another leader share a request.
+// memory, and the small batches for another leader share a request. With even more
+// waiting calls, the requests to all leaders leave together; see wave.go.
 //
 // # Source files
 //
-//   - Delivering batches: sender.go, and for many partitions at once, dispatcher.go
+//   - Delivering batches: sender.go, and for many partitions at once, dispatcher.go and wave.go
 //   - Conditional appends and their retries: send_if.go, condition.go
 package produce

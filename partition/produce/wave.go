@@ -1,0 +1,160 @@
+package produce
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/samsalog/samsa/internal/base/busy"
+	"github.com/samsalog/samsa/partition"
+)
+
+// In a wave, the dispatcher sends to all leaders at the same moment, once they have answered the previous
+// wave. Each broker then gets its leader's and its follower's records together, and commits them with few
+// fsyncs. A batch never waits long:
+//
+//   - for its own leader's response, only until that is overdue;
+//   - for another leader's, at most one round trip of its own leader, and only if it is expected by then.
+
+const (
+	// minSyncCallsForWaves is the number of waiting SendSync calls from which waves gain more than they cost.
+	minSyncCallsForWaves = 32
+
+	// maxWaveWait limits each of the two waits.
+	maxWaveWait = 20 * time.Millisecond
+
+	// maxWaveYields limits the wait for the callers that the previous wave has woken.
+	maxWaveYields = 200
+)
+
+// A lane holds the queues of one leader until their wave.
+type lane struct {
+	queues       []*partitionQueue
+	waitingSince time.Time     // the arrival of the first queue, or a later response
+	sentAt       time.Time     // of the latest request; zero once it has any result
+	answered     time.Time     // sentAt of the latest request that has a result
+	roundTrip    time.Duration // a moving average; zero if unknown
+}
+
+// lanes has a lane for each leader. That of the client's own broker has the key NoBroker.
+type lanes map[partition.BrokerID]*lane
+
+func (ls lanes) add(now time.Time, leader partition.BrokerID, q *partitionQueue) {
+	l := ls[leader]
+	if l == nil {
+		l = new(lane)
+		ls[leader] = l
+	}
+	if len(l.queues) == 0 {
+		l.waitingSince = now
+	}
+	l.queues = append(l.queues, q)
+}
+
+// recordResponse records the result of an attempt that was sent at the given time.
+func (l *lane) recordResponse(now, sentAt time.Time) {
+	if l.sentAt.IsZero() || !sentAt.After(l.answered) {
+		return // only the first result of a request counts
+	}
+	l.answered = sentAt
+	took := min(now.Sub(sentAt), 2*maxWaveWait) // so that one stall is soon forgotten
+	l.roundTrip = (3*cmp.Or(l.roundTrip, took) + took) / 4
+	if !sentAt.Before(l.sentAt) {
+		l.sentAt = time.Time{}
+		l.waitingSince = now
+	}
+}
+
+func (l *lane) takesPartInWaves() bool { return l.roundTrip > 0 }
+
+// overdueAt returns the time from which nobody waits for the response to the latest request. Nobody ever
+// waits for a distant leader.
+func (l *lane) overdueAt() time.Time {
+	if l.roundTrip > maxWaveWait {
+		return l.sentAt
+	}
+	return l.sentAt.Add(min(2*l.roundTrip, maxWaveWait))
+}
+
+// remainingWait returns how long the queues of l must still wait, unless a response arrives.
+func (ls lanes) remainingWait(now time.Time, l *lane) time.Duration {
+	if !l.sentAt.IsZero() {
+		return max(l.overdueAt().Sub(now), 0)
+	}
+	limit := l.waitingSince.Add(min(l.roundTrip, maxWaveWait))
+	var wait time.Duration
+	for _, other := range ls {
+		if !other.sentAt.IsZero() && other.sentAt.Add(other.roundTrip).Before(limit) {
+			wait = max(wait, other.overdueAt().Sub(now))
+		}
+	}
+	return max(min(wait, limit.Sub(now)), 0)
+}
+
+// addToLanes passes the queues that have a batch to their lanes, and releases the others.
+func (d *dispatcher) addToLanes(now time.Time, queues []*partitionQueue) {
+	for _, q := range queues {
+		if q.keepSenderRoleIfBusy() {
+			d.lanes.add(now, d.cluster.RemoteLeader(q.id), q)
+		}
+	}
+}
+
+// sendWave starts the next batch of each queue whose wait has ended.
+func (d *dispatcher) sendWave() {
+	now := d.producer.clock.now()
+	waits := d.producer.syncCalls.Load() >= minSyncCallsForWaves
+	var shortestWait time.Duration
+	var sent []*lane
+	for _, l := range d.lanes {
+		if len(l.queues) == 0 {
+			continue
+		}
+		if wait := d.lanes.remainingWait(now, l); waits && wait > 0 {
+			shortestWait = min(wait, cmp.Or(shortestWait, wait))
+			continue
+		}
+		started := false
+		for _, q := range l.queues {
+			started = d.sendNextBatch(now, q, l) || started
+		}
+		clear(l.queues)
+		l.queues = l.queues[:0]
+		if started {
+			sent = append(sent, l)
+		}
+	}
+	if d.cluster.SendRequests() { // the client's own broker alone needs no waves
+		for _, l := range sent {
+			l.sentAt = now
+		}
+	}
+	d.setWaveTimer(shortestWait)
+}
+
+// yieldUntilReturned lets the SendSync calls that have their result return, so that the next records of
+// their goroutines are in time for the wave. calls is the expected value of returnedSyncCalls.
+func (p *Producer) yieldUntilReturned(calls int64) {
+	for i := 0; i < maxWaveYields && p.returnedSyncCalls.Load() < calls; i++ {
+		busy.Yield()
+	}
+}
+
+// setWaveTimer stops the timer if wait is zero.
+func (d *dispatcher) setWaveTimer(wait time.Duration) {
+	switch {
+	case wait > 0 && d.waveTimer == nil:
+		d.waveTimer = time.AfterFunc(wait, d.notifyWaveDue)
+	case wait > 0:
+		d.waveTimer.Reset(wait)
+	case d.waveTimer != nil:
+		d.waveTimer.Stop()
+	}
+}
+
+// notifyWaveDue is called by waveTimer.
+func (d *dispatcher) notifyWaveDue() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.inbox.waveDue = true
+	d.ensureRunning()
+}

@@ -1,0 +1,122 @@
+package produce
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
+)
+
+func TestLaneWaitsOnlyBriefly(t *testing.T) {
+	const ms = time.Millisecond
+	now := time.Unix(1000, 0)
+	idle := func(roundTrip, waited time.Duration) *lane {
+		return &lane{roundTrip: roundTrip, waitingSince: now.Add(-waited)}
+	}
+	inFlight := func(roundTrip, age time.Duration) *lane { return &lane{roundTrip: roundTrip, sentAt: now.Add(-age)} }
+	for name, c := range map[string]struct {
+		own, other *lane
+		want       time.Duration
+	}{
+		"all have answered":            {idle(4*ms, 0), idle(4*ms, 0), 0},
+		"own response":                 {inFlight(4*ms, ms), idle(4*ms, 0), 7 * ms},
+		"own response is overdue":      {inFlight(4*ms, 9*ms), idle(4*ms, 0), 0},
+		"own leader is slow":           {inFlight(15*ms, 0), idle(4*ms, 0), maxWaveWait},
+		"own leader is distant":        {inFlight(30*ms, 0), idle(4*ms, 0), 0},
+		"own round trip is unknown":    {idle(0, 0), inFlight(4*ms, ms), 0},
+		"other response":               {idle(4*ms, ms), inFlight(4*ms, 3*ms), 3 * ms},
+		"own round trip has passed":    {idle(4*ms, 4*ms), inFlight(4*ms, 5*ms), 0},
+		"other response is overdue":    {idle(4*ms, 0), inFlight(4*ms, 8*ms), 0},
+		"other is soon overdue":        {idle(4*ms, 0), inFlight(4*ms, 7*ms), ms},
+		"other is not expected so far": {idle(ms, 0), inFlight(10*ms, ms), 0},
+		"other leader is distant":      {idle(15*ms, 0), inFlight(30*ms, 19*ms), 0},
+	} {
+		require.Equal(t, c.want, lanes{1: c.own, 2: c.other}.remainingWait(now, c.own), name)
+	}
+}
+
+func TestLaneLearnsRoundTripFromFirstResultOfEachRequest(t *testing.T) {
+	first := time.Unix(1000, 0)
+	second := first.Add(time.Millisecond)
+	l := lane{sentAt: second}
+	l.recordResponse(first.Add(4*time.Millisecond), first)
+	l.recordResponse(first.Add(time.Second), first)
+	require.Equal(t, 4*time.Millisecond, l.roundTrip)
+	require.Equal(t, second, l.sentAt)
+
+	l.recordResponse(second.Add(time.Second), second)
+	require.Equal(t, 13*time.Millisecond, l.roundTrip)
+	require.Zero(t, l.sentAt)
+}
+
+// runWaves has one goroutine per partition send for a second. They begin at different times, and think for a
+// moment between their records. It returns the longest latency by leader.
+func runWaves(t *testing.T, c *bufferingCluster, waitingCalls int32) map[partition.BrokerID]time.Duration {
+	p := startBurstProducer(t, Config{}, c)
+	p.syncCalls.Store(waitingCalls)
+	var mu sync.Mutex
+	longest := make(map[partition.BrokerID]time.Duration)
+	var senders sync.WaitGroup
+	for part := range c.partitions {
+		leader := c.leader(partition.ID{Partition: partition.PartitionID(part)})
+		senders.Go(func() {
+			for end := time.Now().Add(time.Second); time.Now().Before(end); {
+				time.Sleep(time.Duration(1+part) * 37 * time.Microsecond)
+				began := time.Now()
+				_, err := p.SendSync(t.Context(), recordFor(part, "v"))
+				assert.NoError(t, err)
+				mu.Lock()
+				longest[leader] = max(longest[leader], time.Since(began))
+				mu.Unlock()
+			}
+		})
+	}
+	senders.Wait()
+	return longest
+}
+
+func twoLeaders(id partition.ID) partition.BrokerID { return 1 + partition.BrokerID(id.Partition%2) }
+
+func TestWavesNeedFewRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 4 * time.Millisecond
+		c := newBufferingCluster(roundTrip)
+		c.leader = twoLeaders
+		runWaves(t, c, minSyncCallsForWaves)
+		require.LessOrEqual(t, int(c.requests.Load()), int(time.Second/roundTrip)+2*c.partitions)
+	})
+}
+
+func TestSlowLeaderDelaysOthersByAtMostTheirRoundTrip(t *testing.T) {
+	const roundTrip = 2 * time.Millisecond
+	for _, slow := range []time.Duration{3 * time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond, 5 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newBufferingCluster(roundTrip)
+			c.leader = twoLeaders
+			c.extraDelay = map[partition.BrokerID]time.Duration{2: slow - roundTrip}
+			longest := runWaves(t, c, minSyncCallsForWaves)
+			require.LessOrEqual(t, longest[1], 3*roundTrip, "the previous request, the slow leader and its own")
+			require.LessOrEqual(t, longest[2], slow+2*maxWaveWait)
+		})
+	}
+}
+
+func TestBatchesWaitForNoWaveWhileFewCallsWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newBufferingCluster(4 * time.Millisecond)
+		c.leader = twoLeaders
+		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForBurst)[1])
+	})
+}
+
+func TestOwnBrokerAloneWaitsForNoWave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newBufferingCluster(4 * time.Millisecond)
+		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForWaves)[partition.NoBroker])
+	})
+}
