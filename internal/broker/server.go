@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sysmem"
 	"github.com/samsalog/samsa/internal/broker/backupstatus"
 	"github.com/samsalog/samsa/internal/broker/leftover"
 	"github.com/samsalog/samsa/internal/cluster"
@@ -73,7 +74,7 @@ func NewServer(cfg Config) *Server {
 		started:      make(chan struct{}),
 	}
 	s.clientAuthorizer = s.newAuthorizer
-	s.sharedRequests = multiproduce.NewLeader(cfg.Node)
+	s.sharedRequests = multiproduce.NewLeader(cfg.Node, sysmem.Available())
 	for _, r := range s.allRoutes() {
 		s.routes[r.kind()] = r
 	}

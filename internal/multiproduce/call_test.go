@@ -103,7 +103,7 @@ func runModel(t *testing.T, rng *rand.Rand) {
 	for range 1 + rng.IntN(12) {
 		node.partitions = append(node.partitions, behavior{rng.IntN(2) == 0, duration()})
 	}
-	l := NewLeader(node)
+	l := NewLeader(node, processMemory)
 	failure := []error{nil, nil, errRefused, errBroken}[rng.IntN(4)]
 	failsAt := rng.IntN(4)
 	requests := 0

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/stack"
+	"github.com/samsalog/samsa/internal/base/sysmem"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -15,9 +16,9 @@ import (
 // The memory budget of a broker (rule M6), and what is charged to it. The transport accounts for the
 // batches only until the first response.
 const (
-	budgetBytes = 32 << 20
-	partBytes   = 1 << 10  // until the whole request has ended
-	workerBytes = 16 << 10 // plus the batch, while a goroutine handles the part
+	maxBudgetBytes = 32 << 20
+	partBytes      = 1 << 10  // until the whole request has ended
+	workerBytes    = 16 << 10 // plus the batch, while a goroutine handles the part
 )
 
 // An Appender is the broker's node.
@@ -38,8 +39,9 @@ type Authorizer struct {
 
 // A Leader serves the requests to one broker. It is safe for concurrent use.
 type Leader struct {
-	appender  Appender
-	usedBytes atomic.Int64 // of budgetBytes
+	appender    Appender
+	budgetBytes int64
+	usedBytes   atomic.Int64
 
 	mu      sync.Mutex // guards the fields below
 	pending map[Ticket]parkedRequest
@@ -52,9 +54,13 @@ type parkedRequest struct {
 	expiry  *time.Timer
 }
 
-// NewLeader returns a Leader, which must be closed.
-func NewLeader(appender Appender) *Leader {
-	return &Leader{appender: appender, pending: make(map[Ticket]parkedRequest)}
+// NewLeader returns the Leader for a process with the given bytes of memory. It must be closed.
+func NewLeader(appender Appender, processMemory int64) *Leader {
+	return &Leader{
+		appender:    appender,
+		budgetBytes: maxBudgetBytes / int64(sysmem.BudgetDivisor(processMemory)),
+		pending:     make(map[Ticket]parkedRequest),
+	}
 }
 
 // Produce serves a [Request]. Pending parts outlive ctx, but keep its values.
@@ -200,7 +206,7 @@ func (l *Leader) Close() {
 }
 
 func (l *Leader) reserve(bytes int) bool {
-	if l.usedBytes.Add(int64(bytes)) > budgetBytes {
+	if l.usedBytes.Add(int64(bytes)) > l.budgetBytes {
 		l.release(bytes)
 		return false
 	}

@@ -17,6 +17,8 @@ import (
 const (
 	never   = 24 * time.Hour
 	timeout = 10 * time.Second
+
+	processMemory = 2 << 30
 )
 
 // A behavior is how one partition of a fakeNode handles a batch.
@@ -105,7 +107,7 @@ func withLeader(t *testing.T, takes []time.Duration, test func(*testing.T, *Lead
 				for _, d := range takes {
 					node.partitions = append(node.partitions, behavior{buffers, d})
 				}
-				l := NewLeader(node)
+				l := NewLeader(node, processMemory)
 				test(t, l, node)
 				requireIdle(t, l, node)
 			})
@@ -274,11 +276,11 @@ func (n *stalledNode) Produce(ctx context.Context, _ partition.ProduceRequest, _
 }
 
 func TestFloodOfStalledPartsStaysWithinBudget(t *testing.T) {
-	for buffers, limit := range map[bool]int{true: budgetBytes / partBytes, false: budgetBytes / workerBytes} {
+	for buffers, limit := range map[bool]int{true: maxBudgetBytes / partBytes, false: maxBudgetBytes / workerBytes} {
 		synctest.Test(t, func(t *testing.T) {
-			const requests = 2 * budgetBytes / partBytes / MaxParts
+			const requests = 2 * maxBudgetBytes / partBytes / MaxParts
 			node := &stalledNode{buffers: buffers}
-			l := NewLeader(node)
+			l := NewLeader(node, processMemory)
 			var notAttempted atomic.Int64
 			var clients sync.WaitGroup
 			for range requests {

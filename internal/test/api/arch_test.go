@@ -20,8 +20,8 @@ var layers = []struct{ name, folders string }{
 	{"adapters", "transport/kafka offsets/sqloffsets internal/unexported internal/kafka internal/gaps internal/host/adminsocket internal/transactor/txtest"},
 	{"API", "samsa"},
 	{"assembly", "internal/broker internal/cluster internal/protocol internal/transactor"},
-	{"runtime", "replica/{datadir,local,member,node,quorum,replicatest,roles} partition/produce group/consume"},
-	{"rules", "partition replica group offsets internal/{acl,classic,connectivity,coordinator,delta,deploy,identity,keylookup,limits,multiproduce,optional,repair,share,topics,txn}"},
+	{"runtime", "replica/{datadir,local,member,node,quorum,replicatest,roles} partition/produce group/consume internal/multiproduce"},
+	{"rules", "partition replica group offsets internal/{acl,classic,connectivity,coordinator,delta,deploy,identity,keylookup,limits,optional,repair,share,topics,txn}"},
 	{"base", "log transport internal/{base,batchheader,callback,journal,notbefore,realkafka,sample,sleep}"},
 }
 
