@@ -121,16 +121,17 @@ func (d *dispatcher) run() {
 		now := d.producer.clock.now()
 		returned := d.producer.returnedSyncCalls.Load()
 		for _, a := range in.finished {
-			a.lane.recordResponse(now, a.began)
-			if !d.stopWaitingFor(a) {
+			if !d.stopWaitingFor(a) { // a goroutine has taken it over
+				a.lane.recordResponse(now, a.began, false)
 				continue
 			}
-			if a.lane.takesPartInWaves() {
+			if a.lane.isNear {
 				returned += int64(len(a.batch.callbackEntries))
 			}
 			if a.finish() {
 				in.queues = append(in.queues, a.queue)
 			}
+			a.lane.recordResponse(now, a.began, a.resultClass == window.Written)
 		}
 		if in.sweep {
 			d.sweep()

@@ -14,13 +14,19 @@ import (
 //
 //   - for its own leader's response, only until that is overdue;
 //   - for another leader's, at most one round trip of its own leader, and only if it is expected by then.
+//
+// A distant leader takes no part.
 
 const (
 	// minSyncCallsForWaves is the number of waiting SendSync calls from which waves gain more than they cost.
 	minSyncCallsForWaves = 32
 
-	// maxWaveWait limits each of the two waits.
-	maxWaveWait = 20 * time.Millisecond
+	// maxWaveWait limits the wait for a response.
+	maxWaveWait = 100 * time.Millisecond
+
+	// maxNearRoundTrip is the shortest round trip above which a leader counts as distant. Waves shorten only
+	// the round trips that load has made long.
+	maxNearRoundTrip = 20 * time.Millisecond
 
 	// maxWaveYields limits the wait for the callers that the previous wave has woken.
 	maxWaveYields = 200
@@ -33,6 +39,7 @@ type lane struct {
 	sentAt       time.Time     // of the latest request; zero once it has any result
 	answered     time.Time     // sentAt of the latest request that has a result
 	roundTrip    time.Duration // a moving average; zero if unknown
+	isNear       bool          // a batch has been written within maxNearRoundTrip
 }
 
 // lanes has a lane for each leader. That of the client's own broker has the key NoBroker.
@@ -50,40 +57,44 @@ func (ls lanes) add(now time.Time, leader partition.BrokerID, q *partitionQueue)
 	l.queues = append(l.queues, q)
 }
 
-// recordResponse records the result of an attempt that was sent at the given time.
-func (l *lane) recordResponse(now, sentAt time.Time) {
+// recordResponse records the result of an attempt that was sent at the given time. Only one that is
+// known to have written its batch shows the round trip.
+func (l *lane) recordResponse(now, sentAt time.Time, written bool) {
 	if l.sentAt.IsZero() || !sentAt.After(l.answered) {
 		return // only the first result of a request counts
 	}
 	l.answered = sentAt
-	took := min(now.Sub(sentAt), 2*maxWaveWait) // so that one stall is soon forgotten
-	l.roundTrip = (3*cmp.Or(l.roundTrip, took) + took) / 4
+	if written {
+		l.recordRoundTrip(now.Sub(sentAt))
+	}
 	if !sentAt.Before(l.sentAt) {
 		l.sentAt = time.Time{}
 		l.waitingSince = now
 	}
 }
 
-func (l *lane) takesPartInWaves() bool { return l.roundTrip > 0 }
-
-// overdueAt returns the time from which nobody waits for the response to the latest request. Nobody ever
-// waits for a distant leader.
-func (l *lane) overdueAt() time.Time {
-	if l.roundTrip > maxWaveWait {
-		return l.sentAt
-	}
-	return l.sentAt.Add(min(2*l.roundTrip, maxWaveWait))
+func (l *lane) recordRoundTrip(took time.Duration) {
+	l.isNear = l.isNear || took <= maxNearRoundTrip
+	average := cmp.Or(l.roundTrip, took)
+	took = min(took, 4*average) // so that one stall is soon forgotten
+	l.roundTrip = (3*average + took) / 4
 }
+
+// overdueAt returns the time from which nobody waits for the response to the latest request.
+func (l *lane) overdueAt() time.Time { return l.sentAt.Add(min(2*l.roundTrip, maxWaveWait)) }
 
 // remainingWait returns how long the queues of l must still wait, unless a response arrives.
 func (ls lanes) remainingWait(now time.Time, l *lane) time.Duration {
+	if !l.isNear {
+		return 0
+	}
 	if !l.sentAt.IsZero() {
 		return max(l.overdueAt().Sub(now), 0)
 	}
-	limit := l.waitingSince.Add(min(l.roundTrip, maxWaveWait))
+	limit := l.waitingSince.Add(l.roundTrip)
 	var wait time.Duration
 	for _, other := range ls {
-		if !other.sentAt.IsZero() && other.sentAt.Add(other.roundTrip).Before(limit) {
+		if other.isNear && !other.sentAt.IsZero() && other.sentAt.Add(other.roundTrip).Before(limit) {
 			wait = max(wait, other.overdueAt().Sub(now))
 		}
 	}

@@ -16,25 +16,29 @@ func TestLaneWaitsOnlyBriefly(t *testing.T) {
 	const ms = time.Millisecond
 	now := time.Unix(1000, 0)
 	idle := func(roundTrip, waited time.Duration) *lane {
-		return &lane{roundTrip: roundTrip, waitingSince: now.Add(-waited)}
+		return &lane{roundTrip: roundTrip, isNear: roundTrip > 0, waitingSince: now.Add(-waited)}
 	}
-	inFlight := func(roundTrip, age time.Duration) *lane { return &lane{roundTrip: roundTrip, sentAt: now.Add(-age)} }
+	inFlight := func(roundTrip, age time.Duration) *lane {
+		return &lane{roundTrip: roundTrip, isNear: true, sentAt: now.Add(-age)}
+	}
+	distant := &lane{roundTrip: 30 * ms, sentAt: now.Add(-29 * ms)}
 	for name, c := range map[string]struct {
 		own, other *lane
 		want       time.Duration
 	}{
-		"all have answered":            {idle(4*ms, 0), idle(4*ms, 0), 0},
-		"own response":                 {inFlight(4*ms, ms), idle(4*ms, 0), 7 * ms},
-		"own response is overdue":      {inFlight(4*ms, 9*ms), idle(4*ms, 0), 0},
-		"own leader is slow":           {inFlight(15*ms, 0), idle(4*ms, 0), maxWaveWait},
-		"own leader is distant":        {inFlight(30*ms, 0), idle(4*ms, 0), 0},
+		"all have answered":       {idle(4*ms, 0), idle(4*ms, 0), 0},
+		"own response":            {inFlight(4*ms, ms), idle(4*ms, 0), 7 * ms},
+		"own response is overdue": {inFlight(4*ms, 9*ms), idle(4*ms, 0), 0},
+		"own leader is slow":      {inFlight(70*ms, 0), idle(4*ms, 0), maxWaveWait},
+
+		"own leader is distant":        {distant, idle(4*ms, 0), 0},
 		"own round trip is unknown":    {idle(0, 0), inFlight(4*ms, ms), 0},
 		"other response":               {idle(4*ms, ms), inFlight(4*ms, 3*ms), 3 * ms},
 		"own round trip has passed":    {idle(4*ms, 4*ms), inFlight(4*ms, 5*ms), 0},
 		"other response is overdue":    {idle(4*ms, 0), inFlight(4*ms, 8*ms), 0},
 		"other is soon overdue":        {idle(4*ms, 0), inFlight(4*ms, 7*ms), ms},
 		"other is not expected so far": {idle(ms, 0), inFlight(10*ms, ms), 0},
-		"other leader is distant":      {idle(15*ms, 0), inFlight(30*ms, 19*ms), 0},
+		"other leader is distant":      {idle(15*ms, 0), distant, 0},
 	} {
 		require.Equal(t, c.want, lanes{1: c.own, 2: c.other}.remainingWait(now, c.own), name)
 	}
@@ -44,13 +48,21 @@ func TestLaneLearnsRoundTripFromFirstResultOfEachRequest(t *testing.T) {
 	first := time.Unix(1000, 0)
 	second := first.Add(time.Millisecond)
 	l := lane{sentAt: second}
-	l.recordResponse(first.Add(4*time.Millisecond), first)
-	l.recordResponse(first.Add(time.Second), first)
+	l.recordResponse(first.Add(4*time.Millisecond), first, true)
+	l.recordResponse(first.Add(time.Second), first, true)
 	require.Equal(t, 4*time.Millisecond, l.roundTrip)
 	require.Equal(t, second, l.sentAt)
 
-	l.recordResponse(second.Add(time.Second), second)
-	require.Equal(t, 13*time.Millisecond, l.roundTrip)
+	l.recordResponse(second.Add(time.Second), second, true)
+	require.Equal(t, 7*time.Millisecond, l.roundTrip)
+	require.Zero(t, l.sentAt)
+}
+
+func TestRefusalDoesNotMakeLeaderNear(t *testing.T) {
+	sentAt := time.Unix(1000, 0)
+	l := lane{sentAt: sentAt}
+	l.recordResponse(sentAt, sentAt, false)
+	require.False(t, l.isNear)
 	require.Zero(t, l.sentAt)
 }
 
@@ -101,7 +113,7 @@ func TestSlowLeaderDelaysOthersByAtMostTheirRoundTrip(t *testing.T) {
 			c.extraDelay = map[partition.BrokerID]time.Duration{2: slow - roundTrip}
 			longest := runWaves(t, c, minSyncCallsForWaves)
 			require.LessOrEqual(t, longest[1], 3*roundTrip, "the previous request, the slow leader and its own")
-			require.LessOrEqual(t, longest[2], slow+2*maxWaveWait)
+			require.LessOrEqual(t, longest[2], 2*slow+roundTrip)
 		})
 	}
 }
