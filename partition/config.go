@@ -190,6 +190,14 @@ type TopicConfig struct {
 	//
 	// Zero means one hour. -1 means no limit.
 	MaxTimestampAhead time.Duration
+
+	// KeyHistory makes the brokers index every record by its key, for Topic.History and
+	// Producer.SendIfUnchanged. Each record must then have a key, and be in the partition that KeyHash
+	// gives. Such a topic cannot be compacted or get more partitions, and a zero Retention or
+	// RetentionBytes means no limit. The setting can be turned on only until the topic's first record.
+	//
+	// The default is off.
+	KeyHistory bool
 }
 
 // WithDefaults returns c with each zero field replaced by its default. brokers is the number of

@@ -66,6 +66,7 @@ const (
 	GroupNotEmpty        Code = 56 // permanent: the group still has members
 	FencedInstance       Code = 57 // another member has taken over the instance ID; stop
 	UnreleasedInstance   Code = 58 // another member holds the instance ID; retry after its session has ended
+	WrongPartition       Code = 59 // a record for a topic with KeyHistory is not in its key's partition; nothing was written
 	OutOfSequence        Code = 60 // the producer's previous batch is missing; nothing was written
 	UnknownProducer      Code = 61 // the log may have expired the producer's state; nothing was written
 	StaleProducer        Code = 62 // the log has a newer epoch of the producer; nothing was written
@@ -106,6 +107,7 @@ var codeText = map[Code]string{
 	GroupNotEmpty: "group is not empty", FencedInstance: "fenced instance id", UnreleasedInstance: "unreleased instance id",
 	OutOfSequence: "the producer's last batch is missing", UnknownProducer: "the log has forgotten the producer",
 	StaleProducer:  "the producer has a newer epoch",
+	WrongPartition: "a topic with KeyHistory stores each record in the partition that its KeyHash gives: use the default partitioner, and for Kafka clients create the topic with Murmur2",
 	ReplicaDamaged: "the only replica is corrupt: Partition.Info names the damage; restore a backup as \"samsa status\" describes, or else stop its broker and run \"samsa repair\", which drops records",
 
 	FencedProducer:            "another producer has taken over the transactional ID",

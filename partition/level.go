@@ -23,11 +23,12 @@ import "fmt"
 //	level 11 no records, but transactional batches that their coordinator does not know yet
 //	level 12 no records, but share groups in the offsets topic
 //	level 13 no records, but the key index in a partition's directory, and lookups by key
+//	level 14 topics with KeyHistory
 //
 // To add a record type, add a line here, raise NewestLevel, and write the record only if
 // [Table.Level] has reached that level. No request that needs a new level may raise it, because the
 // cluster can be rolled back for a week; see package internal/base/upgrade.
-const NewestLevel = 13
+const NewestLevel = 14
 
 // LevelOfKeyHash is the lowest level at which a topic may have a KeyHash other than XXHash64.
 const LevelOfKeyHash = 2
@@ -71,6 +72,9 @@ const LevelOfShareGroups = 12
 // LevelOfKeyIndex is the lowest level at which replicas index the keys of state topics, and clients look them up. A
 // leader of a lower level could not serve the owner of a state, which no longer loads it.
 const LevelOfKeyIndex = 13
+
+// LevelOfKeyHistory is the lowest level at which a topic may have KeyHistory.
+const LevelOfKeyHistory = 14
 
 // PredatesCleanupSettings reports whether a partition was created below [LevelOfCleanupSettings], so that it
 // may hold records whose arrival time was never stored.

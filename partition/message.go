@@ -39,6 +39,10 @@ type (
 		// which the producer got its ID, or 0 unless that was within [NewProducerAge].
 		MayResume        bool
 		ProducerIssuedAt log.Offset
+
+		// PerKey makes the condition of a [ProduceIfRequest] apply to the key of the batch's records.
+		// It needs a topic with KeyHistory. Other requests ignore it.
+		PerKey bool
 	}
 
 	// ProduceResponse is the response to a [ProduceRequest]. With OK, First and Epoch are the

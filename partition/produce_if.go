@@ -8,6 +8,10 @@ import (
 // ProduceIfRequest appends one batch only if the partition ends at ExpectedEnd. Acks must be
 // AcksAll. The batch must have a producer ID, epoch and sequence that no other batch has, because
 // the leader recognizes a retry by finding them at ExpectedEnd.
+//
+// With PerKey, all records have one key, and the condition is that the key's latest record is just
+// below ExpectedEnd, or that it has none and the log does not start below ExpectedEnd. A retry is then
+// recognized as the key's first record from ExpectedEnd on.
 type ProduceIfRequest struct {
 	ExpectedEnd log.Offset
 	ProduceRequest
@@ -32,24 +36,37 @@ const (
 	// or ever will.
 	AppendLost
 	// AppendAhead means that the partition ends before ExpectedEnd. A deposed leader may be wrong
-	// about that, and a request that is still in flight may store the batch later.
+	// about that, and a request that is still in flight may store the batch later. With PerKey, it
+	// means that the offset before ExpectedEnd has no record of the key.
 	AppendAhead
 	// AppendUnverifiable means that the batch at ExpectedEnd has been deleted. This request has
 	// stored nothing, but an earlier one may have.
 	AppendUnverifiable
+	// AppendUndecided means that an open transaction has written the key of a request with PerKey.
+	// This request has stored nothing, and must be repeated later.
+	AppendUndecided
 )
 
 // Encode appends m to a message.
 func (m *ProduceIfRequest) Encode(w *wire.Writer) {
 	w.Int64(int64(m.ExpectedEnd))
 	m.ProduceRequest.Encode(w)
+	encodeFlagField(w, perKeyField, m.PerKey)
 }
+
+// perKeyField follows the optional fields of a [ProduceRequest].
+const perKeyField = 5
 
 // DecodeProduceIfRequest is the inverse of Encode.
 func DecodeProduceIfRequest(b []byte) (ProduceIfRequest, error) {
 	d := newDecoder(b)
 	m := ProduceIfRequest{ExpectedEnd: d.readOffset(), ProduceRequest: d.readProduceRequest()}
-	return m, d.skipOptionalFields()
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		if field == perKeyField {
+			m.PerKey = r.Bool()
+		}
+	})
+	return m, err
 }
 
 // Encode appends m to a message.
@@ -63,7 +80,7 @@ func (m *ProduceIfResponse) Encode(w *wire.Writer) {
 func DecodeProduceIfResponse(b []byte) (m ProduceIfResponse, err error) {
 	d := newDecoder(b)
 	m.Outcome, m.End = AppendOutcome(d.Uint8()), d.readOffset()
-	if m.Outcome > AppendUnverifiable {
+	if m.Outcome > AppendUndecided {
 		d.failMalformedf("append outcome %d", m.Outcome)
 	}
 	m.ProduceResponse, err = d.readProduceResponse()
