@@ -162,6 +162,7 @@ func producerTopic(t partition.Topic) (produce.Topic, error) {
 	maxBatchBytes := cmp.Or(t.Config.MaxBatchBytes, -1) // zero for a Kafka topic whose configs the client may not read
 	return produce.Topic{
 		ID: t.ID, Partitions: len(t.Partitions), MaxBatchBytes: maxBatchBytes, Keyed: t.Config.Compact, KeyHash: t.Config.KeyHash,
+		KeyHistory:      t.Config.KeyHistory,
 		TimestampLimits: partition.TimestampLimitsOf(t.Config),
 	}, t.Config.KeyHash.Check()
 }

@@ -30,6 +30,7 @@ type Topic struct {
 	MaxBatchBytes int  // largest batch that a leader accepts; 0 means 1 MiB, and -1 unknown
 	Keyed         bool // every record must have a key
 	KeyHash       partition.KeyHash
+	KeyHistory    bool // every record must have a key, and be in the partition that KeyHash gives
 
 	TimestampLimits partition.TimestampLimits
 }

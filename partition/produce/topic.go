@@ -24,6 +24,7 @@ type topic struct {
 	limitUnknown    atomic.Bool                       // maxBatchBytes is a guess, so the leader must judge a larger record
 	keyHash         partition.KeyHash                 // used if the partitioner is partition.ByKey
 	requiresKey     atomic.Bool                       // records without a key are rejected
+	hasKeyHistory   atomic.Bool                       // so are those outside their key's partition
 	timestampCheck  atomic.Pointer[timestampCheck]    // replaced when the topic's limits change
 	queues          atomic.Pointer[[]*partitionQueue] // indexed by partition; replaced when partitions are added
 	stickyPartition atomic.Int32                      // current partition for records without a key
@@ -167,6 +168,7 @@ func (p *Producer) cacheTopic(name string, found Topic, stale *atomic.Bool) (*to
 // applyMetadata applies newer metadata to t. The caller holds the producer's mu.
 func (t *topic) applyMetadata(p *Producer, found Topic) {
 	t.requiresKey.Store(found.Keyed)
+	t.hasKeyHistory.Store(found.KeyHistory)
 	if c := t.timestampCheck.Load(); c == nil || c.limits != found.TimestampLimits {
 		t.timestampCheck.Store(newTimestampCheck(found.TimestampLimits))
 	}
