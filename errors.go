@@ -34,7 +34,8 @@ var (
 
 	// ErrConflict means that [Producer.SendIf] stored nothing, because the partition does not end at
 	// the expected offset. A [*ConflictError] in the chain has the actual end. Read the new records,
-	// and decide again.
+	// and decide again. From [Producer.SendIfUnchanged], it means that the key has a later record, and
+	// there is no ConflictError.
 	ErrConflict error = produce.ErrConflict
 
 	// ErrAborted means that a transaction has failed for a transient reason, such as a rebalance or a

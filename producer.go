@@ -404,6 +404,11 @@ func (p *Producer) SendIf(ctx context.Context, end PartitionEnd, recs []Record) 
 	if err != nil {
 		return nil, p.explainSendError(ctx, err)
 	}
+	return withPositions(sent, in, first), nil
+}
+
+// withPositions fills in the positions and times of records that were stored together as in.
+func withPositions(sent []Record, in []produce.Record, first produce.RecordMetadata) []Record {
 	for i := range sent {
 		sent[i].setPosition(first, i)
 		sent[i].Time = time.UnixMilli(in[i].Timestamp)
@@ -411,5 +416,5 @@ func (p *Producer) SendIf(ctx context.Context, end PartitionEnd, recs []Record) 
 	if first.LogAppendTime {
 		setTimes(sent, first.Timestamp)
 	}
-	return sent, nil
+	return sent
 }

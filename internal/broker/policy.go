@@ -8,6 +8,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/topics"
@@ -160,6 +161,11 @@ func authorizeFindMaxTime(ctx context.Context, a *authorizer, req partition.Find
 func authorizeKeyLookup(_ context.Context, a *authorizer, req keylookup.Request) authorizationDecision[keylookup.Response] {
 	code, _ := a.checkPermissionByTopicID(opRead, req.ID.Topic)
 	return allowOrReject(code, keylookup.Response{Code: code})
+}
+
+func authorizeKeyHistory(_ context.Context, a *authorizer, req keyhistory.Request) authorizationDecision[keyhistory.Response] {
+	code, _ := a.checkPermissionByTopicID(opRead, req.ID.Topic)
+	return allowOrReject(code, keyhistory.Response{Code: code})
 }
 
 func authorizeDeleteBefore(_ context.Context, a *authorizer, req partition.DeleteBeforeRequest) authorizationDecision[partition.DeleteBeforeResponse] {

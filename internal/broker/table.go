@@ -34,6 +34,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.FindTime, authorizeFindTime, node.HandleFindTime).withSecondCheck(),
 		newRoute(protocol.FindMaxTime, authorizeFindMaxTime, node.HandleFindMaxTime).withSecondCheck(),
 		newRoute(protocol.LookUpKeys, authorizeKeyLookup, node.HandleKeyLookup).withSecondCheck(),
+		newRoute(protocol.ReadKeyHistory, authorizeKeyHistory, node.HandleKeyHistory).withSecondCheck(),
 		newRoute(protocol.FindCommittedEnd, authorizeCommittedEnd, s.handleCommittedEnd).withSecondCheck(),
 		newRoute(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
 		newRouteWithData(protocol.Repair, authorizeRepair, s.handleRepair),

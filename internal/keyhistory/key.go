@@ -13,13 +13,25 @@ func (missingKeyError) Error() string {
 
 func (missingKeyError) Unwrap() error { return partition.MissingKey }
 
-// CheckKey implements rule H1 for a record in partition p of a topic. The error is [ErrMissingKey] or
-// [partition.WrongPartition].
-func CheckKey(key []byte, hash partition.KeyHash, p partition.PartitionID, partitions int) error {
+// ErrNoHistory rejects a call that needs KeyHistory on a topic without it.
+var ErrNoHistory error = &partition.Error{
+	Code: partition.InvalidTopic,
+	Text: "the call needs a topic that was created with KeyHistory, on Samsa's own brokers",
+}
+
+// A Placement describes the keys that belong in one partition of a topic.
+type Placement struct {
+	Hash       partition.KeyHash
+	Partition  partition.PartitionID
+	Partitions int
+}
+
+// Check implements rule H1. The error is [ErrMissingKey] or [partition.WrongPartition].
+func (p Placement) Check(key []byte) error {
 	if key == nil {
 		return ErrMissingKey
 	}
-	if home, _ := hash.Partition(key, partitions); home != p {
+	if home, _ := p.Hash.Partition(key, p.Partitions); home != p.Partition {
 		return partition.WrongPartition
 	}
 	return nil

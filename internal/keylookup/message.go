@@ -88,7 +88,7 @@ func (m *Response) Encode(w *wire.Writer) {
 	w.Count(len(m.Records))
 	for _, rec := range m.Records {
 		if w.Bool(rec != nil); rec != nil {
-			encodeRecord(w, rec)
+			EncodeRecord(w, rec)
 		}
 	}
 }
@@ -101,12 +101,13 @@ func DecodeResponse(head []byte) (Response, error) {
 		if !r.Bool() {
 			return nil
 		}
-		return decodeRecord(r)
+		return DecodeRecord(r)
 	})
 	return m, r.Rest(nil)
 }
 
-func encodeRecord(w *wire.Writer, rec *log.Record) {
+// EncodeRecord appends a record without its key.
+func EncodeRecord(w *wire.Writer, rec *log.Record) {
 	if w.Int64(int64(rec.Offset)); rec.Offset < 0 {
 		return
 	}
@@ -119,7 +120,8 @@ func encodeRecord(w *wire.Writer, rec *log.Record) {
 	}
 }
 
-func decodeRecord(r *wire.Reader) *log.Record {
+// DecodeRecord is the inverse of [EncodeRecord]. The record aliases the message.
+func DecodeRecord(r *wire.Reader) *log.Record {
 	rec := &log.Record{Offset: log.Offset(r.Int64())}
 	if rec.Offset < 0 {
 		return rec

@@ -6,6 +6,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/delta"
+	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/repair"
@@ -60,6 +61,8 @@ var (
 	FindMaxTime = declareMethod(63, "FindMaxTime", partition.DecodeFindMaxTimeRequest, partition.DecodeFindTimeResponse)
 	// LookUpKeys returns the latest committed records of some keys. It is bulk traffic, although they travel in the head.
 	LookUpKeys = declareMethod(88, "LookUpKeys", keylookup.DecodeRequest, keylookup.DecodeResponse).markCarriesBatches()
+	// ReadKeyHistory returns the committed records of one key. It is bulk traffic too.
+	ReadKeyHistory = declareMethod(94, "ReadKeyHistory", keyhistory.DecodeRequest, keyhistory.DecodeResponse).markCarriesBatches()
 	// FindCommittedEnd returns how far a reader must read if it ignores the transactions without a verdict.
 	FindCommittedEnd = declareMethod(90, "FindCommittedEnd", decodeCommittedEndRequest, decodeCommittedEndResponse)
 	// DeleteBefore deletes the records below an offset.

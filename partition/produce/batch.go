@@ -35,7 +35,7 @@ type batch struct {
 	bufferCapacity        int           // size that the builder's buffer is known to hold
 
 	inFlightState    window.Flight // valid once the batch is dispatched, unless it has a condition
-	condition        *condition    // nil unless the batch is from SendIf
+	condition        *condition    // nil unless the batch is from SendIf or SendIfUnchanged
 	transaction      *transaction  // nil unless the batch is part of one
 	retry            retryState
 	pipelinedAttempt *pipelinedAttempt // nil unless the batch was dispatched while others were in flight

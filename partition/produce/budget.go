@@ -248,6 +248,14 @@ func (b *memoryBudget) markUnavailable(a *budgetAccount) {
 	b.grantWaiters()
 }
 
+// markAvailable undoes markUnavailable after a write that has reserved no bytes.
+func (b *memoryBudget) markAvailable(a *budgetAccount) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.setUnavailable(a, false)
+	b.grantWaiters()
+}
+
 // release returns n bytes that were not written.
 func (b *memoryBudget) release(a *budgetAccount, n int) {
 	b.mu.Lock()

@@ -148,7 +148,7 @@ func (t *topic) releaseQueuesIfIdle() bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 	}
-	if slices.ContainsFunc(queues, func(q *partitionQueue) bool { return q.hasSender }) {
+	if slices.ContainsFunc(queues, func(q *partitionQueue) bool { return q.isSending() }) {
 		return false
 	}
 	for _, q := range queues {

@@ -50,6 +50,10 @@ type partitionQueue struct {
 	lastConditionalID window.BatchID  // the ID of the latest batch from SendIf
 	unresolvedSends   unresolvedSends // has its own lock
 
+	nextKeyCallID      window.BatchID  // the ID for the next batch from SendIfUnchanged; zero before the first
+	keyCalls           int             // the number of such calls that are delivering their batch
+	unresolvedKeySends unresolvedSends // has its own lock
+
 	attemptContexts  attemptContextCache // for the sender's attempts and backoffs
 	reusableAttempts []*pipelinedAttempt // for reuse by later pipelined batches
 }
@@ -153,6 +157,9 @@ func (q *partitionQueue) failRecordsInSendOrder(err error, n int, done Receiver)
 		q.producer.notifyRejection(done, q.id.Partition, err)
 	}
 }
+
+// isSending reports whether any goroutine is delivering batches of q. The caller holds mu.
+func (q *partitionQueue) isSending() bool { return q.hasSender || q.keyCalls > 0 }
 
 // tryBecomeSender claims the sender role and reports whether it was free. The caller holds mu.
 func (q *partitionQueue) tryBecomeSender() bool {

@@ -57,16 +57,24 @@ func (p *Producer) SendIf(ctx context.Context, end PartitionEnd, recs []Record) 
 		p.countFailuresWithoutPartition(recs...)
 		return RecordMetadata{}, &Error{Topic: end.Topic, Partition: end.Partition, Err: err}
 	}
-	send, resumed := q.unresolvedSends.take(end.Offset, recs)
+	return p.sendOrResume(&q.unresolvedSends, maxUnresolvedSends, end.Offset, recs, func(send *conditionalSend, resumed bool) (RecordMetadata, *Error) {
+		return q.sendConditionalBatch(ctx, send, resumed, recs)
+	})
+}
+
+// sendOrResume calls deliver for a conditional send, which continues an unresolved one with the same
+// arguments if there is one. unresolved keeps at most limit sends.
+func (p *Producer) sendOrResume(unresolved *unresolvedSends, limit int, end log.Offset, recs []Record, deliver func(send *conditionalSend, resumed bool) (RecordMetadata, *Error)) (RecordMetadata, error) {
+	send, resumed := unresolved.take(end, recs)
 	if !resumed {
-		send = conditionalSend{expectedEnd: end.Offset, timestamp: p.clock.timestamp(Now)}
+		send = conditionalSend{expectedEnd: end, timestamp: p.clock.timestamp(Now)}
 	}
 	for i := range recs {
 		if recs[i].Timestamp == Now {
 			recs[i].Timestamp = send.timestamp
 		}
 	}
-	meta, failure := q.sendConditionalBatch(ctx, &send, resumed, recs)
+	meta, failure := deliver(&send, resumed)
 	if failure == nil {
 		return meta, nil
 	}
@@ -75,23 +83,17 @@ func (p *Producer) SendIf(ctx context.Context, end PartitionEnd, recs []Record) 
 	}
 	// StaleProducer means that the log ends at the expected offset, and will never accept this ID.
 	if failure.Unknown && !errors.Is(failure, partition.StaleProducer) {
-		q.unresolvedSends.add(send, recs)
+		unresolved.add(send, recs, limit)
 	}
 	return RecordMetadata{}, failure
 }
 
 // queueForEnd validates the arguments of SendIf, and returns the queue of the partition.
 func (p *Producer) queueForEnd(ctx context.Context, end PartitionEnd, recs []Record) (*partitionQueue, error) {
-	cluster, ok := p.cluster.(ConditionalCluster)
+	if err := p.checkConditionalSend(recs); err != nil {
+		return nil, err
+	}
 	switch {
-	case !ok:
-		return nil, errConditionalUnsupported
-	case p.closed.Load():
-		return nil, ErrClosed
-	case p.cfg.producerIDSource() == nil:
-		return nil, errors.New("a conditional send needs a producer with AcksAll, and no AllowDuplicates")
-	case len(recs) == 0:
-		return nil, errors.New("no records")
 	case end.Topic == "":
 		return nil, fmt.Errorf("%w: the expected end names no topic; get it from Partition.Bounds", partition.InvalidTopic)
 	case end.Offset < 0:
@@ -102,13 +104,34 @@ func (p *Producer) queueForEnd(ctx context.Context, end PartitionEnd, recs []Rec
 			return nil, fmt.Errorf("record %d is for the topic %.300q: leave its Topic empty", i, recs[i].Topic)
 		}
 	}
+	return p.resolveQueue(ctx, end.Topic, end.TopicID, end.Partition)
+}
+
+// checkConditionalSend has the checks that both kinds of conditional sends begin with.
+func (p *Producer) checkConditionalSend(recs []Record) error {
+	_, supported := p.cluster.(ConditionalCluster)
+	switch {
+	case !supported:
+		return errConditionalUnsupported
+	case p.closed.Load():
+		return ErrClosed
+	case p.cfg.producerIDSource() == nil:
+		return errors.New("a conditional send needs a producer with AcksAll, and no AllowDuplicates")
+	case len(recs) == 0:
+		return errors.New("no records")
+	}
+	return nil
+}
+
+// resolveQueue returns the queue for the result of [ConditionalCluster.ResolveWritable].
+func (p *Producer) resolveQueue(ctx context.Context, topic, topicID string, n partition.PartitionID) (*partitionQueue, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, p.cfg.DeliveryTimeout, ErrTimeout)
 	defer cancel()
-	id, err := cluster.ResolveWritable(ctx, end.Topic, end.TopicID, end.Partition)
+	id, err := p.cluster.(ConditionalCluster).ResolveWritable(ctx, topic, topicID, n)
 	if err != nil {
 		return nil, err
 	}
-	return p.queueByID(end.Topic, id)
+	return p.queueByID(topic, id)
 }
 
 // queueByID returns the queue of a partition that the cached metadata is known to have had.

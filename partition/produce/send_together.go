@@ -35,6 +35,16 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record, done Receive
 // validateAndReserveAll validates records that must share a batch, and reserves buffer space for
 // them. It returns their total size.
 func (p *Producer) validateAndReserveAll(ctx context.Context, q *partitionQueue, recs []Record) (int, error) {
+	total, err := p.validateAll(ctx, q, recs)
+	if err != nil {
+		return 0, err
+	}
+	return total, p.memoryBudget.reserve(ctx, p.ctx.Done(), &q.account, total)
+}
+
+// validateAll validates records that must share a batch, and returns their total size. It fails if
+// ctx has ended.
+func (p *Producer) validateAll(ctx context.Context, q *partitionQueue, recs []Record) (int, error) {
 	total := 0
 	for i := range recs {
 		total += recordSize(&recs[i])
@@ -44,10 +54,7 @@ func (p *Producer) validateAndReserveAll(ctx context.Context, q *partitionQueue,
 			return 0, err
 		}
 	}
-	if err := ctx.Err(); err != nil {
-		return 0, err
-	}
-	return total, p.memoryBudget.reserve(ctx, p.ctx.Done(), &q.account, total)
+	return total, ctx.Err()
 }
 
 // addAllToOneBatch appends validated records to one batch.

@@ -32,7 +32,7 @@ func (p *Producer) unregisterTestHooks() {
 func (p *Producer) pendingTopics() (topics []string) {
 	for _, q := range p.queues() {
 		q.mu.Lock()
-		if q.hasSender {
+		if q.isSending() {
 			topics = append(topics, q.topic.name)
 		}
 		q.mu.Unlock()

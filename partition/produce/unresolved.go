@@ -1,20 +1,23 @@
 package produce
 
 import (
+	"container/list"
 	"crypto/sha256"
-	"slices"
 	"sync"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition/window"
 )
 
-// maxUnresolvedSends is the number of conditional sends with an unknown outcome that a producer
-// remembers for each partition.
-const maxUnresolvedSends = 1024
+// These are the numbers of calls with an unknown outcome that a producer remembers for each partition.
+// An outage can leave every concurrent call of SendIfUnchanged in that state.
+const (
+	maxUnresolvedSends    = 1024
+	maxUnresolvedKeySends = 64 << 10
+)
 
-// A conditionalSend holds the values that a repeated call of [Producer.SendIf] needs to build the
-// same batch as the first.
+// A conditionalSend holds the values that a repeated conditional send needs to build the same batch
+// as the first.
 type conditionalSend struct {
 	expectedEnd log.Offset
 	batchID     window.BatchID    // zero until the batch has been queued
@@ -22,40 +25,61 @@ type conditionalSend struct {
 	digest      [sha256.Size]byte // of the records; set only in unresolvedSends
 }
 
+// sendArguments identifies the calls that repeat each other.
+type sendArguments struct {
+	expectedEnd log.Offset
+	digest      [sha256.Size]byte
+}
+
 // unresolvedSends holds the conditional sends of one partition that ended with an unknown outcome,
 // so that the application can repeat them. It is safe for concurrent use.
 type unresolvedSends struct {
-	mu    sync.Mutex
-	sends []conditionalSend // oldest first
+	mu          sync.Mutex
+	sends       list.List                         // of conditionalSend, oldest first
+	byArguments map[sendArguments][]*list.Element // oldest first
 }
 
-// add remembers the send of recs, and evicts the oldest one if there are too many.
-func (u *unresolvedSends) add(s conditionalSend, recs []Record) {
+// add remembers the send of recs, and evicts the oldest one if there are more than limit.
+func (u *unresolvedSends) add(s conditionalSend, recs []Record, limit int) {
 	s.digest = digestOf(recs)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.sends) == maxUnresolvedSends {
-		u.sends = slices.Delete(u.sends, 0, 1)
+	if u.sends.Len() == limit {
+		oldest := u.sends.Front().Value.(conditionalSend)
+		u.remove(sendArguments{oldest.expectedEnd, oldest.digest})
 	}
-	u.sends = append(u.sends, s)
+	if u.byArguments == nil {
+		u.byArguments = make(map[sendArguments][]*list.Element)
+	}
+	args := sendArguments{s.expectedEnd, s.digest}
+	u.byArguments[args] = append(u.byArguments[args], u.sends.PushBack(s))
 }
 
 // take removes and returns a send of the same records at the same offset. Only one caller gets it,
 // so two rivals with equal records cannot both succeed.
 func (u *unresolvedSends) take(expectedEnd log.Offset, recs []Record) (conditionalSend, bool) {
 	u.mu.Lock()
-	defer u.mu.Unlock()
-	if !slices.ContainsFunc(u.sends, func(s conditionalSend) bool { return s.expectedEnd == expectedEnd }) {
+	isEmpty := u.sends.Len() == 0
+	u.mu.Unlock()
+	if isEmpty {
 		return conditionalSend{}, false // the usual case, which needs no digest
 	}
-	digest := digestOf(recs)
-	for i, s := range u.sends {
-		if s.expectedEnd == expectedEnd && s.digest == digest {
-			u.sends = slices.Delete(u.sends, i, i+1)
-			return s, true
-		}
+	args := sendArguments{expectedEnd, digestOf(recs)}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.remove(args)
+}
+
+// remove removes the oldest send with the given arguments. The caller holds mu.
+func (u *unresolvedSends) remove(args sendArguments) (conditionalSend, bool) {
+	elements := u.byArguments[args]
+	if len(elements) == 0 {
+		return conditionalSend{}, false
 	}
-	return conditionalSend{}, false
+	if u.byArguments[args] = elements[1:]; len(elements) == 1 {
+		delete(u.byArguments, args)
+	}
+	return u.sends.Remove(elements[0]).(conditionalSend), true
 }
 
 // digestOf hashes the keys, values and headers of recs.

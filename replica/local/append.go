@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -34,19 +35,21 @@ func (c *Replica) appendFor(p *Producer, b log.Batch) (Appended, error) {
 	if len(b) > int(c.maxBatchBytes.Load())+log.BatchOverhead {
 		return Appended{}, fmt.Errorf("%w: %d bytes", log.ErrTooLarge, len(b))
 	}
-	first, known, err := c.Log.CheckProducer(b)
-	if err != nil && !c.resumesProducer(p, err) {
-		return Appended{}, err
-	}
-	if known {
-		return Appended{First: first, End: first + log.Offset(b.Count()), Known: true}, nil
+	if !p.Unsequenced {
+		first, known, err := c.Log.CheckProducer(b)
+		if err != nil && !c.resumesProducer(p, err) {
+			return Appended{}, err
+		}
+		if known {
+			return Appended{First: first, End: first + log.Offset(b.Count()), Known: true}, nil
+		}
 	}
 	if h, ok := c.host.(spaceChecker); ok {
 		if err := h.CheckSpace(b); err != nil {
 			return Appended{}, err
 		}
 	}
-	first, err = c.Log.Append(c.Leader.Epoch(), b)
+	first, err := c.Log.Append(c.Leader.Epoch(), b)
 	return Appended{First: first, End: c.Log.End()}, err
 }
 
@@ -60,6 +63,9 @@ func (c *Replica) resumesProducer(p *Producer, err error) bool {
 // SetTopicConfig applies the topic's latest compaction, batch size, timestamp and retention settings.
 func (c *Replica) SetTopicConfig(t partition.TopicConfig) {
 	c.compacted.Store(t.Compact)
+	if t.KeyHistory { // it is never turned off
+		c.keyPlacement.Store(&keyhistory.Placement{Hash: t.KeyHash, Partition: c.ID.Partition, Partitions: t.Partitions})
+	}
 	c.timestampPolicy.Store(&timestampPolicy{logAppendTime: t.LogAppendTime, limits: partition.TimestampLimitsOf(t)})
 	if topics.IsInternal(t.Name) {
 		// Only coordinators write here. They store all changes of a group in one batch, and a batch
@@ -71,6 +77,10 @@ func (c *Replica) SetTopicConfig(t partition.TopicConfig) {
 	defer c.retention.mu.Unlock()
 	c.retention.policy, c.retention.timestampAllowance = retention.PolicyOf(t), retention.TimestampAllowance(t)
 }
+
+// KeyPlacement returns the keys that belong in this partition, or nil unless the topic has KeyHistory. It may be
+// called from any goroutine.
+func (c *Replica) KeyPlacement() *keyhistory.Placement { return c.keyPlacement.Load() }
 
 // MaxBatchBytes returns the size of the largest batch that the replica accepts from a producer.
 func (c *Replica) MaxBatchBytes() int { return int(c.maxBatchBytes.Load()) }

@@ -16,8 +16,8 @@ import (
 )
 
 // Every replica of a state topic keeps its key index close to the end of its log, so that a new leader can serve
-// lookups at once. So does that of a large dead-letter topic, whose writers look up IDs. Any other compacted replica
-// gets an index only when it is asked for a key.
+// lookups at once. So does that of a topic with KeyHistory, and of a large dead-letter topic, whose writers look up IDs.
+// Any other compacted replica gets an index only when it is asked for a key.
 
 const (
 	// An index is updated after this many bytes or records. Lookups read the rest themselves.
@@ -79,6 +79,7 @@ func (r *Replica) ensureKeyIndex() *keyIndexer {
 	k.requested = make(chan struct{}, 1)
 	k.index = keyindex.New(keyindex.Config{
 		FS: r.env.cfg.FS, LogDir: r.Path, Log: r.Log, Budget: r.env.keyIndexBudget,
+		History:       r.KeyPlacement() != nil,
 		HighWatermark: r.HighWatermark,
 		CheckSpace:    r.env.checkFreeSpace,
 		Discarded: func(from log.Offset, reason error) {

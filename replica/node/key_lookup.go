@@ -50,18 +50,26 @@ func (n *Node) HandleKeyLookup(ctx context.Context, req keylookup.Request) keylo
 		}
 		result, err = r.lookUpKeys(ctx, q)
 	}
+	if code := r.keyIndexResult(role, err); code != partition.OK {
+		return keylookup.Response{Code: code}
+	}
+	return keylookup.Response{LiveKeys: result.LiveKeys, Records: result.Records}
+}
+
+// keyIndexResult returns the code for the result of a call of the key index, which began in the given role.
+func (r *Replica) keyIndexResult(role *local.Role, err error) partition.Code {
 	logErr, logFailed := errors.AsType[*keyindex.LogError](err)
 	switch {
 	case r.Role() != role: // as a follower, the replica may have truncated its log
-		return keylookup.Response{Code: partition.NotLeader}
+		return partition.NotLeader
 	case logFailed:
-		return keylookup.Response{Code: r.ReadFault(logErr.Offset, logErr.Err)}
+		return r.ReadFault(logErr.Offset, logErr.Err)
 	case log.NoRoom(err):
-		return keylookup.Response{Code: partition.DiskFull}
+		return partition.DiskFull
 	case err != nil: // the background update reports persistent failures
-		return keylookup.Response{Code: partition.NotAvailable}
+		return partition.NotAvailable
 	}
-	return keylookup.Response{LiveKeys: result.LiveKeys, Records: result.Records}
+	return partition.OK
 }
 
 func hasStoredRecords(result keyindex.Result) bool {
@@ -93,27 +101,35 @@ func (n *Node) awaitStable(ctx context.Context, r *Replica, role *local.Role, re
 	return partition.OK
 }
 
-// lookUpKeys tries again after a background update if the index is behind.
-func (r *Replica) lookUpKeys(ctx context.Context, q keyindex.Query) (keyindex.Result, error) {
+func (r *Replica) lookUpKeys(ctx context.Context, q keyindex.Query) (result keyindex.Result, _ error) {
+	err := r.useKeyIndex(ctx, func(k *keyIndexer) (err error) {
+		result, err = k.lookUpOrScan(ctx, q)
+		return err
+	})
+	return result, err
+}
+
+// useKeyIndex calls use, and again after a background update if the index is behind.
+func (r *Replica) useKeyIndex(ctx context.Context, use func(*keyIndexer) error) error {
 	k := r.ensureKeyIndex()
 	if k == nil {
-		return keyindex.Result{}, log.ErrClosed
+		return log.ErrClosed
 	}
-	result, err := k.lookUpOrScan(ctx, q)
+	err := use(k)
 	if err == nil || ctx.Err() != nil {
-		return result, err
+		return err
 	}
 	updated := k.requestUpdate()
 	if !errors.Is(err, keyindex.ErrBehind) {
-		return result, err
+		return err
 	}
 	select {
 	case <-updated:
-		return k.lookUpOrScan(ctx, q)
+		return use(k)
 	case <-time.After(maxLookupWait):
 	case <-ctx.Done():
 	}
-	return result, err
+	return err
 }
 
 // lookUp takes a turn, because it reads whole batches.

@@ -32,6 +32,10 @@ func (n *Node) TryProduce(req partition.ProduceRequest, batch log.Batch, notify 
 	}
 	now := time.Now()
 	batch, code := r.ValidateBatch(n.ctx, batch, req.Built, now)
+	if code != partition.OK {
+		return resp, nil
+	}
+	keys, code := r.validateKeys(n.ctx, batch)
 	if code != partition.OK || !r.tryAcquireExclusiveAccess() {
 		return resp, nil
 	}
@@ -41,6 +45,7 @@ func (n *Node) TryProduce(req partition.ProduceRequest, batch log.Batch, notify 
 	o.MayResume = req.MayResume
 	o.Since = n.earliestProducerStart(now, &req)
 	o.notify = notify
+	o.keys = keys
 	if !r.tryAppendToBuffer(now, o, o) || o.appendResult != partition.OK {
 		r.Withdraw(&o.Producer) // it may be waiting for an earlier batch
 		n.replicaEnv.releaseProduceOp(o)

@@ -14,9 +14,13 @@ import (
 // ProduceIf is like [Node.Produce], but appends the batch only if the log ends at req.ExpectedEnd.
 // Otherwise it waits until the log is committed up to its end, and reports whether the batch at
 // that offset is the same one. Until then, a failover could truncate the records that are in the way.
+// With req.PerKey, the condition is that of package keyhistory.
 func (n *Node) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) partition.ProduceIfResponse {
 	if code := conditional.Validate(req, batch); code != partition.OK {
 		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: code}}
+	}
+	if req.PerKey {
+		return n.produceIfKeyUnchanged(ctx, req, batch)
 	}
 	result, p := n.appendClientBatch(ctx, req.ProduceRequest, batch, &req.ExpectedEnd)
 	attempt := conditional.NewAttempt(req.ExpectedEnd, result)
@@ -40,26 +44,38 @@ func (n *Node) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, ba
 
 // findOriginal is [local.Replica.FindOriginal], but returns TimedOut if ctx ends while the disk is read.
 func (r *Replica) findOriginal(ctx context.Context, role *local.Role, batch log.Batch, expected log.Offset) (local.Original, partition.Code) {
+	var original local.Original
+	var code partition.Code
+	clone := slices.Clone(batch)
+	err := r.readOnWorker(ctx, func() error {
+		original, code = r.FindOriginal(role, clone, expected)
+		return nil
+	})
+	if err != nil {
+		return local.Original{}, partition.TimedOut
+	}
+	return original, code
+}
+
+// readOnWorker calls read, which may wait for the disk, but returns as soon as ctx ends. read may then still be running.
+func (r *Replica) readOnWorker(ctx context.Context, read func() error) error {
 	if r.env.flushEveryAppend {
-		return r.FindOriginal(role, batch, expected)
+		return read()
 	}
 	select {
 	case r.lookupLock <- struct{}{}:
 	case <-ctx.Done():
-		return local.Original{}, partition.TimedOut
+		return context.Cause(ctx)
 	}
-	var original local.Original
-	clone, done := slices.Clone(batch), make(chan partition.Code, 1)
+	done := make(chan error, 1)
 	r.env.workers.Go(func() {
 		defer func() { <-r.lookupLock }()
-		var code partition.Code
-		original, code = r.FindOriginal(role, clone, expected)
-		done <- code
+		done <- read()
 	})
 	select {
-	case code := <-done:
-		return original, code
+	case err := <-done:
+		return err
 	case <-ctx.Done():
-		return local.Original{}, partition.TimedOut
+		return context.Cause(ctx)
 	}
 }

@@ -157,25 +157,32 @@ func (c *undecidedChecker) check(ctx context.Context, needed log.Offset) undecid
 	if end < needed {
 		return undecidedRange{}
 	}
+	end, ok := c.node.limitToUndecided(ctx, r, c.role, open, end)
+	if !ok {
+		return undecidedRange{}
+	}
+	return undecidedRange{first: open[0].First, end: end}
+}
+
+// limitToUndecided lowers end to the first offset of each transaction in open that may have committed before the
+// call. It returns false if the leader cannot tell.
+func (n *Node) limitToUndecided(ctx context.Context, r *Replica, role *local.Role, open []log.ProducerTransaction, end log.Offset) (_ log.Offset, ok bool) {
 	mayHaveCommitted := make([]bool, len(open))
 	parallel.ForEach(len(open), maxVerdictRequests, func(i int) {
-		mayHaveCommitted[i] = c.node.mayBeCommitting(ctx, open[i])
+		mayHaveCommitted[i] = n.mayBeCommitting(ctx, open[i])
 	})
 	// A coordinator forgets a commit once its markers are committed. Only a leader that is confirmed
 	// after the response is sure to have those. Nor can it have aborted such a commit as an orphan.
-	awaitConfirmation := c.node.ConfirmLeader(ctx, r.ID, c.role.Epoch)
+	awaitConfirmation := n.ConfirmLeader(ctx, r.ID, role.Epoch)
 	if awaitConfirmation() != partition.OK {
-		return undecidedRange{}
+		return 0, false
 	}
 	for i, t := range open {
 		if mayHaveCommitted[i] || !r.isStillOpen(t) {
 			end = min(end, t.First)
 		}
 	}
-	if r.Role() != c.role { // as a follower, the replica may have truncated its log
-		return undecidedRange{}
-	}
-	return undecidedRange{first: open[0].First, end: end}
+	return end, r.Role() == role // as a follower, the replica may have truncated its log
 }
 
 // scan returns the offset of the first committed batch behind the open transactions, or else high. After

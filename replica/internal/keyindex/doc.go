@@ -1,4 +1,5 @@
-// Package keyindex finds the latest committed record of a key in a compacted log.
+// Package keyindex finds the latest committed record of a key in a compacted log, or all its records in a log with
+// KeyHistory.
 //
 // An [Index] maps the hash of each key to an offset. It is a small LSM tree: the newest entries are in memory, and
 // the others in a few immutable files, called runs, which cover adjacent ranges of offsets. Compaction keeps the
@@ -25,6 +26,15 @@
 //	    number is unknown.
 //
 // If a rule shows that a part of the index is stale or damaged, that part is discarded and rebuilt from the log.
+//
+// # Histories
+//
+// With [Config.History], the index keeps every entry of a key, in order of offset. These rules then differ:
+//
+//	K1  The index has all records below the high watermark, and marks those of transactions; see rule H2 of package
+//	    keyhistory. K2 applies to that offset.
+//	K3  A checkpoint still holds after old records have been deleted. Their entries are ignored, and merges drop them.
+//	K9  Without space, each search reads the part of the log that the index lacks.
 //
 // # Hashes
 //

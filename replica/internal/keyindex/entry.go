@@ -27,25 +27,29 @@ func (s salt) hash(key []byte) hash {
 	return hash{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}
 }
 
-// A location is the offset of a record plus one, shifted left by one bit that marks a tombstone.
+// A location is the offset of a record plus one, shifted left by one bit. That marks a tombstone or, in a history, a
+// record of a transaction.
 type location uint64
 
 // nowhere is the location of a key without a record.
 const nowhere location = 0
 
-func locationOf(rec *log.Record) location {
-	l := location(rec.Offset+1) << 1
-	if rec.Value == nil {
+func newLocation(offset log.Offset, marked bool) location {
+	l := location(offset+1) << 1
+	if marked {
 		l |= 1
 	}
 	return l
 }
 
-func (l location) offset() log.Offset { return log.Offset(l>>1) - 1 }
-func (l location) isTombstone() bool  { return l&1 == 1 }
-func (l location) hasValue() bool     { return l != nowhere && !l.isTombstone() }
+func locationOf(rec *log.Record) location { return newLocation(rec.Offset, rec.Value == nil) }
 
-// An entry locates the latest record of a key within a range of offsets.
+func (l location) offset() log.Offset    { return log.Offset(l>>1) - 1 }
+func (l location) isTombstone() bool     { return l&1 == 1 }
+func (l location) isTransactional() bool { return l&1 == 1 }
+func (l location) hasValue() bool        { return l != nowhere && !l.isTombstone() }
+
+// An entry locates the latest record of a key within a range of offsets, or any of its records in a history.
 type entry struct {
 	hash     hash
 	location location
@@ -54,6 +58,14 @@ type entry struct {
 const entrySize = 24
 
 func compareHashes(a, b entry) int { return a.hash.compare(b.hash) }
+
+// compareEntries gives the order of a run.
+func compareEntries(a, b entry) int {
+	if a.hash != b.hash {
+		return compareHashes(a, b)
+	}
+	return cmp.Compare(a.location, b.location)
+}
 
 func (e entry) put(b []byte) {
 	binary.BigEndian.PutUint64(b, e.hash.high)

@@ -31,6 +31,7 @@ type replica struct {
 	log   *log.Log
 	index *Index
 
+	history      bool
 	segmentBytes int64
 	budget       *Budget
 	epoch        log.Epoch
@@ -61,7 +62,7 @@ func (r *replica) openLog() {
 
 func (r *replica) openIndex() {
 	r.index = New(Config{
-		FS: r.fs, LogDir: testLogDir, Log: r.log, Budget: r.budget,
+		FS: r.fs, LogDir: testLogDir, Log: r.log, Budget: r.budget, History: r.history,
 		HighWatermark: func() log.Offset {
 			if r.beforeRead != nil {
 				r.beforeRead()

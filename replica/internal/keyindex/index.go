@@ -28,12 +28,16 @@ func (e *LogError) Error() string { return fmt.Sprintf("read offset %d: %v", e.O
 // Unwrap returns the error of the log.
 func (e *LogError) Unwrap() error { return e.Err }
 
-// Config connects an index to its replica. All fields are required, and the functions must be safe for concurrent use.
+// Config connects an index to its replica. All fields but History are required, and the functions must be safe for concurrent use.
 type Config struct {
 	FS     log.FS
 	LogDir string
 	Log    *log.Log
 	Budget *Budget
+
+	// History selects an index of all records, for [Index.ReadHistory] and [Index.Inspect]. Otherwise it serves
+	// [Index.Lookup] and [Index.Scan].
+	History bool
 
 	HighWatermark func() log.Offset
 	// CheckSpace returns an error if a file of that size would not leave enough free space on the disk.
@@ -42,7 +46,7 @@ type Config struct {
 	Discarded func(from log.Offset, reason error)
 }
 
-// An Index maps the keys of one log to their latest records. It is safe for concurrent use.
+// An Index maps the keys of one log to their records. It is safe for concurrent use.
 type Index struct {
 	cfg Config
 	dir string
@@ -55,6 +59,7 @@ type Index struct {
 	salt           salt
 	runs           []*run            // oldest first
 	recent         map[hash]location // the entries after the last run
+	superseded     supersededEntries // those that a later one has replaced in recent; only a history keeps them
 	unsavedBytes   int64             // of the batches after the last run
 	checkpoint     checkpoint        // of the runs and recent together
 	shortage       shortage
@@ -83,6 +88,7 @@ func (x *Index) Close() {
 				x.cfg.Budget.indexes.Add(-1)
 			}
 			x.closed, x.runs, x.recent = true, nil, nil
+			x.superseded = supersededEntries{}
 			x.dropScans()
 			return nil
 		})
@@ -123,6 +129,9 @@ func (x *Index) discardStale() {
 	for keep > 0 && !x.runs[keep-1].holds(x.cfg.Log) {
 		keep--
 	}
+	if keep > 0 && x.runs[0].base > x.cfg.Log.FirstUndeletedOffset() { // deleted records have come back
+		keep = 0
+	}
 	x.discardFrom(keep, errLogChanged)
 }
 
@@ -152,6 +161,7 @@ func (x *Index) discardFrom(n int, reason error) {
 func (x *Index) continueAfter(runs []*run) {
 	x.runs = runs
 	x.recent = make(map[hash]location)
+	x.superseded = supersededEntries{}
 	x.unsavedBytes = 0
 	x.dropScans()
 	if n := len(runs); n > 0 {
@@ -159,7 +169,7 @@ func (x *Index) continueAfter(runs []*run) {
 		return
 	}
 	rand.Read(x.salt[:])
-	x.checkpoint = emptyCheckpoint(x.cfg.Log)
+	x.checkpoint = x.emptyCheckpoint()
 }
 
 // removeFiles ignores errors. A file that stays is validated like any other by the next process.

@@ -55,7 +55,7 @@ func (x *Index) readHeaders(names []string) (runs []*run, hasInvalid bool, _ err
 		switch r, err := readHeader(x.cfg.FS, filepath.Join(x.dir, name)); {
 		case log.Transient(err):
 			return nil, false, err
-		case err != nil, r.name() != name:
+		case err != nil, r.name() != name, r.history != x.cfg.History:
 			hasInvalid = true
 		default:
 			runs = append(runs, r)
@@ -70,8 +70,11 @@ func chainRuns(found []*run, l *log.Log) (chain []*run) {
 	for end := l.FirstUndeletedOffset(); ; {
 		var longest *run
 		for _, r := range found {
-			fits := r.base == end && r.sharesHistory(l) && (len(chain) == 0 || r.salt == chain[0].salt)
-			if fits && (longest == nil || r.end > longest.end) {
+			fits := r.base == end || r.history && r.base < end && end < r.end // its first records may have been deleted
+			if len(chain) > 0 {
+				fits = r.base == end && r.salt == chain[0].salt
+			}
+			if fits && r.sharesHistory(l) && (longest == nil || r.end > longest.end) {
 				longest = r
 			}
 		}
@@ -84,10 +87,10 @@ func chainRuns(found []*run, l *log.Log) (chain []*run) {
 
 // hasLastRecord implements rule K7.
 func (x *Index) hasLastRecord(r *run) (bool, error) {
-	if r.last.location == nowhere {
+	if r.last.location == nowhere || r.last.location.offset() < x.cfg.Log.FirstUndeletedOffset() {
 		return true, nil
 	}
-	reader := recordReader{log: x.cfg.Log}
+	reader := recordReader{index: x}
 	rec, err := reader.read(r.last.location.offset())
 	switch {
 	case log.Unreadable(err): // lookups of other keys can still be served

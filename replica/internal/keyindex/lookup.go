@@ -107,7 +107,7 @@ func (l *lookup) attempt(ctx context.Context) (result Result, err error) {
 
 // catchUp implements rule K2 for the index or a scan, whose checkpoint c is advanced by readNext.
 func (x *Index) catchUp(c *checkpoint, readNext func() (progressed bool, _ error)) error {
-	goal := x.stableOffset(x.cfg.HighWatermark())
+	goal := x.indexableEnd(x.cfg.HighWatermark())
 	for reads := 0; c.end < goal; reads++ {
 		if progressed, err := readNext(); err != nil {
 			return err
@@ -115,14 +115,14 @@ func (x *Index) catchUp(c *checkpoint, readNext func() (progressed bool, _ error
 			return ErrBehind
 		}
 		// Records that have since reached a full segment may have superseded some that were still to be read.
-		goal = max(goal, min(x.stableOffset(x.cfg.HighWatermark()), x.cfg.Log.ActiveSegmentBase()))
+		goal = max(goal, min(x.indexableEnd(x.cfg.HighWatermark()), x.cfg.Log.ActiveSegmentBase()))
 	}
 	return nil
 }
 
 // readNextWithinBudget leaves the writing of runs to Update, unless that is far behind.
 func (x *Index) readNextWithinBudget() (progressed bool, _ error) {
-	if len(x.recent) >= x.cfg.Budget.maxEntriesPerIndex() {
+	if x.entriesInMemory() >= x.cfg.Budget.maxEntriesPerIndex() {
 		if err := x.flush(); err != nil {
 			return false, err
 		}
@@ -167,7 +167,7 @@ func (l *lookup) readRecords(ctx context.Context, locations []location) ([]*log.
 	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(locations[a], locations[b]) })
 
 	records := make([]*log.Record, len(locations))
-	reader := recordReader{log: x.cfg.Log}
+	reader := recordReader{index: x}
 	absent := &log.Record{Offset: -1}
 	var newlyMissing []log.Offset
 	size := 0
@@ -216,9 +216,9 @@ func copyWithoutKey(rec *log.Record) *log.Record {
 	return c
 }
 
-// A recordReader reads single committed records, at offsets that do not decrease.
+// A recordReader reads single indexed records, at offsets that do not decrease.
 type recordReader struct {
-	log *log.Log
+	index *Index
 
 	batchEnd log.Offset
 	records  log.RecordReader
@@ -228,7 +228,7 @@ type recordReader struct {
 // read returns the record at an offset, or nil if the log has no visible one. It is valid until the next call.
 func (r *recordReader) read(offset log.Offset) (*log.Record, error) {
 	if offset >= r.batchEnd {
-		data, err := readVisible(r.log, offset, r.log.End(), 1)
+		data, err := r.index.readIndexable(offset, r.index.cfg.Log.End(), 1)
 		if err != nil || len(data) == 0 {
 			return nil, err
 		}

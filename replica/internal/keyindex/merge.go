@@ -86,7 +86,7 @@ func (x *Index) merge(ctx context.Context, m merge) error {
 	})
 }
 
-// writeMerged writes the newest entry of each hash.
+// writeMerged writes the newest entry of each hash or, for a history, all entries of undeleted records.
 func (x *Index) writeMerged(ctx context.Context, m merge, w *runWriter) error {
 	inputs := make([]mergeInput, len(m.inputs))
 	for i, r := range m.inputs {
@@ -100,16 +100,22 @@ func (x *Index) writeMerged(ctx context.Context, m merge, w *runWriter) error {
 			return err
 		}
 	}
+	takeNext := takeNewestOfLeastHash
+	if x.cfg.History {
+		takeNext = takeLeastEntry
+	}
 	for n := 0; ; n++ {
 		if n%entriesPerCancellationCheck == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		e, err := takeNewestOfLeastHash(inputs)
+		e, err := takeNext(inputs)
 		switch {
 		case err != nil:
 			return err
 		case e.location == nowhere:
 			return w.finish(true)
+		case e.location.offset() < w.run.start:
+			continue
 		case m.dropsTombstones && x.hasExpired(e.location):
 			continue
 		}
@@ -142,7 +148,31 @@ func takeNewestOfLeastHash(inputs []mergeInput) (least entry, err error) {
 	return least, nil
 }
 
+// takeLeastEntry advances the input with the least entry. The location is nowhere once all are exhausted.
+func takeLeastEntry(inputs []mergeInput) (least entry, err error) {
+	var from *mergeInput
+	for i := range inputs {
+		if in := &inputs[i]; in.head.location != nowhere && (from == nil || compareEntries(in.head, from.head) < 0) {
+			from = in
+		}
+	}
+	if from != nil {
+		least = from.head
+		from.head, err = from.reader.next()
+	}
+	return least, err
+}
+
+// dropDeletedRuns removes the runs of a history whose records have all been deleted, except for the last run. The
+// caller must hold updateLock, because a merge relies on its inputs.
+func (x *Index) dropDeletedRuns() {
+	for len(x.runs) > 1 && x.runs[0].end <= x.checkpoint.start {
+		x.removeFiles(x.runs[:1])
+		x.runs = x.runs[1:]
+	}
+}
+
 // hasExpired reports whether l is a tombstone that compaction may have removed.
 func (x *Index) hasExpired(l location) bool {
-	return l.isTombstone() && l.offset() < x.cfg.Log.RemovedBelow()
+	return !x.cfg.History && l.isTombstone() && l.offset() < x.cfg.Log.RemovedBelow()
 }

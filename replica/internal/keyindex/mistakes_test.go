@@ -28,7 +28,7 @@ var mistakes = []overlay.Bug{
 	{Name: "K3: the epoch is not compared", Test: "TruncationDiscards",
 		Edits: replace("checkpoint.go", "epoch == c.epoch", "(@ || true)")},
 	{Name: "K3: the log start is not compared", Seed: 36,
-		Edits: replace("checkpoint.go", "c.start != l.FirstUndeletedOffset()", "false")},
+		Edits: replace("checkpoint.go", "return c.start == start", "return true")},
 	{Name: "K3: only the indexed records are covered", Test: "MarkerAboveItsEnd",
 		Edits: replace("update.go", "next.high = high\n", "high = l.Stable(high)\n@")},
 	{Name: "K4: removed tombstones are ignored", Seed: 8,

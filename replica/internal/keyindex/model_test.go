@@ -124,7 +124,7 @@ func (m *model) freeDisk() {
 	m.space = nil
 	m.update()
 	x := m.index
-	if x.checkpoint.end < x.stableOffset(m.highWatermark()) || len(x.recent) >= m.budget.entriesPerIndex() || x.shortage.err != nil || x.planMerge().inputs != nil {
+	if x.checkpoint.end < x.indexableEnd(m.highWatermark()) || len(x.recent) >= m.budget.entriesPerIndex() || x.shortage.err != nil || x.planMerge().inputs != nil {
 		m.Fatalf("violates recovery: the index stays at %+v, with %d runs", x.checkpoint, len(x.runs))
 	}
 }
@@ -134,7 +134,7 @@ func (m *model) checkUpdateOnFullDisk() {
 	earlierFiles := m.indexFiles() // an injected fault may have prevented their removal
 	m.update()
 	x := m.index
-	if x.checkpoint.end < x.stableOffset(m.highWatermark()) && !x.shortage.excludes(int64(len(x.recent))) {
+	if x.checkpoint.end < x.indexableEnd(m.highWatermark()) && !x.shortage.excludes(int64(len(x.recent))) {
 		m.Fatalf("violates progress: the index stays at %+v, although its %d entries may fit", x.checkpoint, len(x.recent))
 	}
 	for _, path := range m.indexFiles() {
@@ -187,6 +187,8 @@ func (m *model) changeLog() {
 		m.endTransaction(m.rng.Int63n(2), m.rng.Intn(3) > 0)
 	case n < 88:
 		m.commitAll()
+	case n < 93 && m.history:
+		m.deleteOldRecords()
 	case n < 93:
 		m.compactAndNoteRemovals()
 	case n < 96 || !m.lossy:

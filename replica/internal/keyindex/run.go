@@ -20,7 +20,7 @@ import (
 // block is the header, whose checksum uses the ID 0:
 //
 //	magic       uint32    "SKEY"
-//	version     int16     1
+//	version     int16     1, or 2 for a history
 //	id          int64     random
 //	salt        16 bytes
 //	base        int64
@@ -31,12 +31,13 @@ import (
 //	checkpoint            start, end, high int64, epoch int32, removed below int64, last entry, its timestamp int64
 //
 // Each other block has a uint32 count, and up to 21 entries of a 16-byte hash and a location. All entries are sorted
-// by hash. The range of hashes is divided evenly among the home blocks. An entry is in its home block or, if that is
-// full, in the next one with space. So a search usually reads one block, and needs nothing in memory.
+// by hash and location. The range of hashes is divided evenly among the home blocks. An entry is in its home block or,
+// if that is full, in the next one with space. So a search usually reads one block, and needs nothing in memory.
 const (
-	runSuffix  = ".keys"
-	runMagic   = 0x534B4559
-	runVersion = 1
+	runSuffix         = ".keys"
+	runMagic          = 0x534B4559
+	runVersion        = 1
+	historyRunVersion = 2
 
 	blockSize       = 512
 	checksumPos     = blockSize - 4
@@ -90,7 +91,11 @@ func isIntact(id, number int64, block []byte) bool {
 func (r *run) encodeHeader() []byte {
 	w := wire.NewWriter(make([]byte, 0, blockSize))
 	w.Int32(runMagic)
-	w.Int16(runVersion)
+	if r.history {
+		w.Int16(historyRunVersion)
+	} else {
+		w.Int16(runVersion)
+	}
 	w.Int64(r.id)
 	w.ID(r.salt)
 	for _, n := range []int64{int64(r.base), r.entries, r.liveKeys, r.homes, r.blocks, int64(r.start), int64(r.end), int64(r.high)} {
@@ -110,13 +115,18 @@ var errInvalidHeader = errors.New("invalid header")
 // decodeHeader parses the first block of a file of the given size.
 func decodeHeader(block []byte, fileSize int64) (*run, error) {
 	d := wire.NewReader(block)
-	if !isIntact(0, 0, block) || d.Int32() != runMagic || d.Int16() != runVersion {
+	if !isIntact(0, 0, block) || d.Int32() != runMagic {
+		return nil, errInvalidHeader
+	}
+	version := d.Int16()
+	if version != runVersion && version != historyRunVersion {
 		return nil, errInvalidHeader
 	}
 	offset := func() log.Offset { return log.Offset(d.Int64()) }
 	r := &run{id: d.Int64(), salt: d.ID(), base: offset(), entries: d.Int64(), liveKeys: d.Int64(), homes: d.Int64(), blocks: d.Int64()}
 	r.checkpoint = checkpoint{
-		start: offset(), end: offset(), high: offset(), epoch: log.Epoch(d.Int32()), removedBelow: offset(),
+		history: version == historyRunVersion,
+		start:   offset(), end: offset(), high: offset(), epoch: log.Epoch(d.Int32()), removedBelow: offset(),
 		last:          entry{hash{uint64(d.Int64()), uint64(d.Int64())}, location(d.Int64())},
 		lastTimestamp: d.Int64(),
 	}

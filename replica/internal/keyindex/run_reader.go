@@ -89,6 +89,48 @@ func (r *runReader) find(h hash) (location, error) {
 	return nowhere, nil
 }
 
+// seek makes next continue with the first entry that is not less than target. It bisects the full blocks from the home
+// on, because one key of a history can fill any number of them.
+func (r *runReader) seek(target entry) error {
+	low, high := r.run.home(target.hash), r.run.blocks // the block that is sought is in this range
+	for step := int64(1); low < high; step *= 2 {
+		probe := low + min(step-1, (high-low)/2)
+		entries, err := r.block(probe)
+		if err != nil {
+			return err
+		}
+		isFull := len(entries) == entriesPerBlock*entrySize
+		if isFull && compareEntries(decodeEntry(entries[len(entries)-entrySize:]), target) < 0 {
+			low = probe + 1
+		} else {
+			high = probe
+		}
+		step = min(step, r.run.blocks)
+	}
+	var err error
+	r.current = low
+	r.unread, err = r.block(low)
+	for len(r.unread) > 0 && compareEntries(decodeEntry(r.unread), target) < 0 {
+		r.unread = r.unread[entrySize:]
+	}
+	return err
+}
+
+// appendLocations appends the locations of target's hash from target on, until dst has limit elements.
+func (r *runReader) appendLocations(dst []location, target entry, limit int) ([]location, error) {
+	if err := r.seek(target); err != nil {
+		return nil, err
+	}
+	for len(dst) < limit {
+		e, err := r.next()
+		if err != nil || e.location == nowhere || e.hash != target.hash {
+			return dst, err
+		}
+		dst = append(dst, e.location)
+	}
+	return dst, nil
+}
+
 // next returns the run's entries in order, and then one whose location is nowhere.
 func (r *runReader) next() (_ entry, err error) {
 	for len(r.unread) == 0 {

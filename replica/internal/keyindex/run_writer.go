@@ -43,7 +43,7 @@ func (x *Index) createRun(tempName string, r *run, maxEntries int64) (*runWriter
 	return w, nil
 }
 
-// add appends an entry, whose hash must be greater than all earlier ones.
+// add appends an entry, which must be greater than all earlier ones.
 func (w *runWriter) add(e entry) error {
 	for w.count == entriesPerBlock || w.run.blocks < w.run.home(e.hash) {
 		if err := w.nextBlock(); err != nil {

@@ -150,7 +150,7 @@ func (x *Index) scanOnce(ctx context.Context, awaited *scan) (done bool, _ error
 	if s == nil {
 		return true, err
 	}
-	goal := x.stableOffset(x.cfg.HighWatermark())
+	goal := x.indexableEnd(x.cfg.HighWatermark())
 	e, readErr := x.readAfter(from, usedSalt)
 	// The result is kept even if ctx has ended, or else a read that outlasts every request would never count.
 	return false, x.withLock(context.WithoutCancel(ctx), func() error {
@@ -180,7 +180,7 @@ func (x *Index) extendScan(s *scan, e extension) error {
 }
 
 func (x *Index) isAtStableOffset(s *scan) bool {
-	return s.checkpoint.end >= x.stableOffset(x.cfg.HighWatermark())
+	return s.checkpoint.end >= x.indexableEnd(x.cfg.HighWatermark())
 }
 
 // extend updates the locations of the keys that s has.

@@ -36,7 +36,7 @@ func (x *Index) Update(ctx context.Context) error {
 // Advance is like [Index.Update], but does not retry the runs that did not fit (rule K8). So it needs no backoff.
 func (x *Index) Advance(ctx context.Context) error {
 	return x.updateLock.run(ctx, func() error {
-		goal := x.stableOffset(x.cfg.HighWatermark())
+		goal := x.indexableEnd(x.cfg.HighWatermark())
 		for done := false; !done; {
 			err := x.cfg.Budget.updates.run(ctx, func() (err error) {
 				done, err = x.updateOnce(ctx, goal)
@@ -54,11 +54,12 @@ func (x *Index) Advance(ctx context.Context) error {
 func (x *Index) updateOnce(ctx context.Context, goal log.Offset) (done bool, _ error) {
 	var m merge
 	err := x.withLock(ctx, func() error {
+		x.dropDeletedRuns()
 		if m = x.planMerge(); m.inputs != nil {
 			return nil
 		}
-		if len(x.recent) >= x.cfg.Budget.entriesPerIndex() {
-			if err := x.flush(); !log.NoRoom(err) || len(x.recent) >= x.cfg.Budget.maxEntriesPerIndex() {
+		if x.entriesInMemory() >= x.cfg.Budget.entriesPerIndex() {
+			if err := x.flush(); !log.NoRoom(err) || x.entriesInMemory() >= x.cfg.Budget.maxEntriesPerIndex() {
 				return err
 			}
 		}
@@ -86,7 +87,13 @@ func (x *Index) updateOnce(ctx context.Context, goal log.Offset) (done bool, _ e
 	})
 }
 
-func (x *Index) stableOffset(high log.Offset) log.Offset { return min(x.cfg.Log.Stable(high), high) }
+// indexableEnd implements rule K1 for a high watermark.
+func (x *Index) indexableEnd(high log.Offset) log.Offset {
+	if x.cfg.History {
+		return high
+	}
+	return min(x.cfg.Log.Stable(high), high)
+}
 
 // readNext adds the next batches of the log to the index. It returns false if there are none.
 func (x *Index) readNext() (progressed bool, _ error) {
@@ -99,6 +106,9 @@ func (x *Index) readNext() (progressed bool, _ error) {
 		return false, err
 	}
 	for _, added := range e.entries {
+		if x.cfg.History {
+			x.superseded.add(added.hash, x.recent[added.hash])
+		}
 		x.recent[added.hash] = added.location
 	}
 	x.checkpoint = e.checkpoint
@@ -123,9 +133,10 @@ func (x *Index) readAfter(from checkpoint, s salt) (extension, error) {
 		next.high = high
 		next.epoch, _ = l.EpochAt(high - 1)
 	}
-	batches, err := readVisible(l, next.end, x.stableOffset(high), readBytes)
+	batches, err := x.readIndexable(next.end, x.indexableEnd(high), readBytes)
 	// A follower's log can change during the read.
 	next.removedBelow = l.RemovedBelow()
+	next.start = max(next.start, l.FirstUndeletedOffset())
 	if !from.sharesHistory(l) || from.missesTombstones(next.removedBelow) {
 		return extension{}, errLogChanged
 	}
@@ -146,10 +157,15 @@ func entriesOf(batches []byte, s salt, c *checkpoint) (entries []entry, err erro
 		var rec log.Record
 		records := b.Reader()
 		for records.Next(&rec) {
-			if rec.Key != nil && rec.Offset >= c.end {
-				c.last, c.lastTimestamp = entry{s.hash(rec.Key), locationOf(&rec)}, rec.Timestamp
-				entries = append(entries, c.last)
+			if rec.Key == nil || rec.Offset < c.end || b.Control() {
+				continue
 			}
+			at := locationOf(&rec)
+			if c.history {
+				at = newLocation(rec.Offset, b.Transactional())
+			}
+			c.last, c.lastTimestamp = entry{s.hash(rec.Key), at}, rec.Timestamp
+			entries = append(entries, c.last)
 		}
 		if err := records.Err(); err != nil {
 			return nil, &LogError{c.end, err}
@@ -161,7 +177,7 @@ func entriesOf(batches []byte, s salt, c *checkpoint) (entries []entry, err erro
 
 // flush saves the entries in memory, unless they are known not to fit.
 func (x *Index) flush() error {
-	entries := int64(len(x.recent))
+	entries := int64(x.entriesInMemory())
 	if x.shortage.excludes(entries) {
 		return x.shortage.err
 	}
@@ -175,13 +191,15 @@ func (x *Index) flush() error {
 // writeRecent writes the entries in memory as a run. It does not sync the file, which a power failure can thus damage.
 func (x *Index) writeRecent() error {
 	r := &run{salt: x.salt, base: x.savedEnd(), checkpoint: x.checkpoint}
-	w, err := x.createRun(flushTempName, r, int64(len(x.recent))) // first, so that a retry on a full disk costs nothing
+	w, err := x.createRun(flushTempName, r, int64(x.entriesInMemory())) // first, so that a retry on a full disk costs nothing
 	if err != nil {
 		return err
 	}
 	defer w.release()
 	entries := sortedEntries(x.recent)
-	if r.liveKeys, err = x.countLiveKeys(entries); err != nil {
+	if x.cfg.History {
+		entries = x.superseded.mergeWith(entries)
+	} else if r.liveKeys, err = x.countLiveKeys(entries); err != nil {
 		return err
 	}
 	for _, e := range entries {
@@ -239,8 +257,10 @@ func changeOfLiveKeys(previous, later []entry) (change int64) {
 // maxReadAttempts limits the reads of a batch that compaction keeps replacing before its verdict is looked up.
 const maxReadAttempts = 3
 
-// readVisible is like [log.Log.Read], but replaces markers and aborted batches with batches without records.
-func readVisible(l *log.Log, from, upTo log.Offset, maxBytes int) ([]byte, error) {
+// readIndexable is like [log.Log.Read]. Except for a history, it replaces markers and aborted batches with batches
+// without records.
+func (x *Index) readIndexable(from, upTo log.Offset, maxBytes int) ([]byte, error) {
+	l := x.cfg.Log
 	for range maxReadAttempts {
 		stored, err := l.Read(from, upTo, maxBytes)
 		if errors.Is(err, log.ErrOutOfRange) { // the log has changed since the checkpoint was validated
@@ -248,6 +268,9 @@ func readVisible(l *log.Log, from, upTo log.Offset, maxBytes int) ([]byte, error
 		}
 		if err != nil {
 			return nil, &LogError{from, err}
+		}
+		if x.cfg.History {
+			return stored, nil
 		}
 		if visible := l.HideAbortedAndMarkers(stored); len(visible) > 0 || len(stored) == 0 {
 			return visible, nil

@@ -1,0 +1,73 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"iter"
+	"math"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/keyhistory"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// History yields the committed records of a key from an offset on, in a topic with KeyHistory. An error is its last
+// element.
+func (s Scanner) History(ctx context.Context, topic string, key []byte, from log.Offset) iter.Seq2[consume.Record, error] {
+	return func(yield func(consume.Record, error) bool) {
+		id, err := s.Router.partitionOfKey(ctx, topic, key)
+		req := keyhistory.Request{ID: id, Key: key, From: max(from, 0), Until: math.MaxInt64}
+		for err == nil && req.From < req.Until {
+			var resp keyhistory.Response
+			if resp, err = s.Router.readHistoryPage(ctx, topic, req); err != nil {
+				break
+			}
+			for _, r := range resp.Records {
+				rec := consume.Record{Topic: topic, TopicID: id.Topic, Partition: id.Partition, Epoch: r.Epoch, Record: r.Record}
+				rec.Key = bytes.Clone(key)
+				if !yield(rec, nil) {
+					return
+				}
+			}
+			req.From, req.Until = resp.Next, resp.Until
+		}
+		if err != nil {
+			yield(consume.Record{}, err)
+		}
+	}
+}
+
+// partitionOfKey returns the partition that has the history of a key.
+func (r *Router) partitionOfKey(ctx context.Context, topic string, key []byte) (partition.ID, error) {
+	t, err := r.FindFor(ctx, topic, acl.Read)
+	switch {
+	case err != nil:
+	case !t.Config.KeyHistory:
+		err = keyhistory.ErrNoHistory
+	case key == nil:
+		err = keyhistory.ErrMissingKey
+	default:
+		err = t.Config.KeyHash.Check()
+	}
+	home, _ := t.Config.KeyHash.Partition(key, len(t.Partitions))
+	return partition.ID{Topic: t.ID, Partition: home}, WrapError(fmt.Sprintf("history of a key in topic %.300s", topic), err)
+}
+
+// readHistoryPage retries a request until the partition's leader has served it.
+func (r *Router) readHistoryPage(ctx context.Context, topic string, req keyhistory.Request) (resp keyhistory.Response, err error) {
+	var timer AttemptTimer
+	err = r.AskLeader(ctx, topic, req.ID.Partition, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+		if found != req.ID {
+			return partition.TopicDeleted, nil
+		}
+		ctx, stop := timer.Start(ctx)
+		defer stop()
+		resp, err = invoke(ctx, r, protocol.ReadKeyHistory, leader, req, r.sameLeader(req.ID, leader))
+		return resp.Code, err
+	})
+	return resp, err
+}

@@ -1,0 +1,140 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/samsalog/samsa/internal/keyhistory"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/local"
+)
+
+// A keyAppend is a conditional append whose condition is on one key: rules H4 to H7 of package keyhistory.
+type keyAppend struct {
+	node    *Node
+	replica *Replica
+	role    *local.Role
+	tracker *roleKeyTracker
+
+	req   *partition.ProduceIfRequest
+	batch log.Batch
+	key   []byte // it does not alias the batch, because a lookup may outlast the request
+}
+
+func (n *Node) produceIfKeyUnchanged(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) partition.ProduceIfResponse {
+	if req.TimeoutMs > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(req.TimeoutMs)*time.Millisecond)
+		defer cancel()
+	}
+	a := keyAppend{node: n, req: &req, batch: batch}
+	if code := a.validate(ctx); code != partition.OK {
+		return a.failure(code)
+	}
+	id := keyhistory.IDOf(a.key)
+	a.tracker.Watch(id) // before the lookup, which then covers all records that the tracker has forgotten
+	defer a.tracker.Unwatch(id)
+	for {
+		if resp := a.attempt(ctx, id); resp.Code != claimFailed {
+			return resp
+		}
+	}
+}
+
+// validate checks the request, and completes a.
+func (a *keyAppend) validate(ctx context.Context) (code partition.Code) {
+	if a.replica, a.role, code = a.node.writableReplica(ctx, a.req.ID, a.req.Epoch); code != partition.OK {
+		return code
+	}
+	placement := a.replica.KeyPlacement()
+	if placement == nil {
+		return partition.NotAvailable // the client has checked that, perhaps in newer metadata
+	}
+	if a.tracker = a.replica.currentKeyTracker(); a.tracker.role != a.role {
+		return partition.NotLeader
+	}
+	if a.batch, code = a.node.validateBatch(ctx, a.replica, a.batch, a.req.Built, time.Now()); code != partition.OK {
+		return code
+	}
+	return a.replica.forEachKey(ctx, a.batch, func(key []byte) partition.Code {
+		if code, rejected := errors.AsType[partition.Code](placement.Check(key)); rejected {
+			return code
+		}
+		if a.key == nil {
+			a.key = bytes.Clone(key)
+		} else if !bytes.Equal(key, a.key) {
+			return partition.Malformed
+		}
+		return partition.OK
+	})
+}
+
+// attempt looks the key up, and appends the batch if the condition holds. The code is claimFailed if the lookup has
+// missed a record.
+func (a *keyAppend) attempt(ctx context.Context, id keyhistory.KeyID) partition.ProduceIfResponse {
+	r, last := a.replica, a.req.ExpectedEnd-1
+	needed := a.tracker.End(id)
+	if last < r.Log.End() { // a writer with AcksLeader knows an offset before it is committed
+		needed = max(needed, last+1)
+	}
+	if code := r.awaitCommit(ctx, a.role, needed); code != partition.OK {
+		return a.failure(code)
+	}
+	state, code := a.inspect(ctx, last)
+	if code != partition.OK {
+		return a.failure(code)
+	}
+	outcome, mayAppend := state.Decide(last, a.batch)
+	switch {
+	case mayAppend:
+		return a.append(ctx, &keyClaim{tracker: a.tracker, key: id, from: state.End})
+	case outcome != partition.AppendStored:
+		return partition.ProduceIfResponse{Outcome: outcome, End: state.NextOffset + 1}
+	}
+	original := partition.ProduceResponse{First: state.NextHeader.First(), Epoch: state.NextHeader.Epoch(), Leader: a.node.self, Start: state.Start}
+	if r.UsesLogAppendTime() {
+		original.AppendTime = state.NextHeader.MaxTimestamp()
+	}
+	return partition.ProduceIfResponse{ProduceResponse: original}
+}
+
+// inspect returns the state of the key. It rests on committed records and markers.
+func (a *keyAppend) inspect(ctx context.Context, last log.Offset) (keyhistory.State, partition.Code) {
+	r, key := a.replica, a.key
+	var state keyhistory.State
+	var isProvisional bool
+	err := r.useKeyIndex(ctx, func(k *keyIndexer) error {
+		return r.readOnWorker(ctx, func() (err error) {
+			state, isProvisional, err = k.index.Inspect(ctx, key, last)
+			return err
+		})
+	})
+	if code := r.keyIndexResult(a.role, err); code != partition.OK {
+		return keyhistory.State{}, code
+	}
+	if isProvisional {
+		return state, r.awaitCommit(ctx, a.role, r.Log.End())
+	}
+	return state, partition.OK
+}
+
+// append appends the batch if the claim holds, and waits until it is committed.
+func (a *keyAppend) append(ctx context.Context, claim *keyClaim) partition.ProduceIfResponse {
+	o := a.node.replicaEnv.newProduceOp(a.role.Epoch, partition.AcksAll, a.batch)
+	o.Unsequenced = true
+	o.keys = []keyhistory.KeyID{claim.key}
+	o.keyClaim = claim
+	req := a.req.ProduceRequest
+	resp, p := a.node.appendValidBatch(ctx, time.Now(), a.replica, &req, o)
+	if p.op != nil {
+		resp.Code = p.awaitAcks(ctx, 0)
+	}
+	return partition.ProduceIfResponse{ProduceResponse: resp}
+}
+
+func (a *keyAppend) failure(code partition.Code) partition.ProduceIfResponse {
+	return partition.ProduceIfResponse{ProduceResponse: a.node.produceError(a.req.ID, code)}
+}
