@@ -114,8 +114,8 @@ var (
 	// the record immediately.
 	ErrInvalidTimestamp error = partition.InvalidTimestamp
 
-	// ErrMissingKey means that a record with a nil key was sent to a compacted topic. An empty,
-	// non-nil key is valid.
+	// ErrMissingKey means that a record with a nil key was sent to a topic with Compact or
+	// KeyHistory. An empty, non-nil key is valid.
 	ErrMissingKey error = partition.MissingKey
 
 	// ErrDenied means that an [ACL] is missing, which the error then names, or that a broker's

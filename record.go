@@ -59,6 +59,8 @@ type (
 	//	LogAppendTime     bool          // the leader replaces each record's timestamp with the time of the append
 	//	MaxTimestampAge   time.Duration // older timestamps are rejected; zero or -1 for no limit
 	//	MaxTimestampAhead time.Duration // timestamps further in the future are rejected; default an hour; -1 for no limit
+	//
+	//	KeyHistory bool // index every record by its key; Retention and RetentionBytes then default to no limit
 	TopicConfig = partition.TopicConfig
 	// KeyHash is the hash function that maps keys to partitions. It is fixed when a topic is
 	// created. The values are [XXHash64] and [Murmur2].

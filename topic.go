@@ -314,9 +314,9 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 
 // AddPartitions raises the number of partitions of a topic to total. Existing records stay where
 // they are, but a key may map to a different partition from then on. If total is lower than the
-// current number, the error matches [ErrInvalidTopic]. Like [Client.CreateTopic], AddPartitions
-// waits for enough brokers to host the replicas, and for the leaders. Producers use the new partitions
-// within a second.
+// current number, or the topic has KeyHistory, the error matches [ErrInvalidTopic]. Like
+// [Client.CreateTopic], AddPartitions waits for enough brokers to host the replicas, and for the
+// leaders. Producers use the new partitions within a second.
 func (c *Client) AddPartitions(ctx context.Context, topic string, total int) error {
 	return c.router.AddPartitions(ctx, topic, total)
 }
@@ -324,7 +324,8 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 // AlterTopic changes the configuration of the topic cfg.Name. It can change MinISR, MaxBatchBytes,
 // SegmentAge, and the retention, compaction and timestamp settings. Fields that are zero in cfg keep
 // their values, so Compact and LogAppendTime can be turned on but not off. MaxBatchBytes can only be
-// raised. Kafka's tools can make the opposite changes through a Kafka listener.
+// raised. Kafka's tools can make the opposite changes through a Kafka listener. KeyHistory can be
+// turned on until the topic's first record, while nothing sends to it.
 //
 // An attempt to change any other field fails with an error that matches [ErrInvalidTopic] and says
 // what to do instead. If MinISR exceeds the number of replicas that are currently in sync, the
@@ -338,11 +339,14 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 	if _, err := found.Config.With(TopicConfig{KeyHash: cfg.KeyHash}); err != nil {
 		return cluster.WrapError(op, err)
 	}
+	if err := c.router.CheckKeyHistoryChange(ctx, found, cfg); err != nil {
+		return cluster.WrapError(op, err)
+	}
 	method := protocol.AlterTopic
 	switch cfg.Level() {
 	case partition.LevelOfCleanupSettings:
 		method = protocol.AlterTopicExtended
-	case partition.LevelOfKafkaConfigs:
+	case partition.LevelOfKafkaConfigs, partition.LevelOfKeyHistory:
 		method = protocol.AlterTopicComplete
 	}
 	_, err = cluster.SendAdminRequest(ctx, c.router, op, method, func(seen log.Offset) partition.AlterTopicRequest {

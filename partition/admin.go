@@ -35,7 +35,8 @@ type (
 
 	// ReplaceTopicConfigRequest replaces a topic's whole configuration, provided that it is still the
 	// expected one. Otherwise the response is NotAttempted, and the sender must derive a new request
-	// from newer metadata. Zero fields of Config select their defaults.
+	// from newer metadata. Zero fields of Config select their defaults. KeyHistory is not encoded, and
+	// keeps its value.
 	ReplaceTopicConfigRequest struct {
 		Seen   log.Offset
 		Change ChangeTopic
@@ -128,6 +129,7 @@ func (m *AlterTopicRequest) Encode(w *wire.Writer) {
 	m.Config.encode(w)
 	w.Field(1, m.Config.encodeCleanupSettingsIfSet)
 	w.Field(2, m.Config.encodeTimestampSettingsIfSet)
+	w.Field(3, m.Config.encodeKeyHistoryIfSet)
 }
 
 // DecodeAlterTopicRequest is the inverse of Encode. The config is not validated.
@@ -140,6 +142,8 @@ func DecodeAlterTopicRequest(b []byte) (AlterTopicRequest, error) {
 			m.Config.decodeCleanupSettings(r)
 		case 2:
 			m.Config.decodeTimestampSettings(r)
+		case 3:
+			m.Config.KeyHistory = r.Bool()
 		}
 	})
 	return m, err

@@ -173,7 +173,7 @@ func (a *recordApplier) deleteTopic(r DeleteTopic) bool {
 
 func (a *recordApplier) addPartitions(r AddPartitions) bool {
 	topic, ok := a.topics[r.Topic]
-	if !ok || len(topic.Partitions) != r.Expect || len(r.Partitions) == 0 || !a.validNewPartitions(r.Partitions, r.Members) {
+	if !ok || topic.Config.KeyHistory || len(topic.Partitions) != r.Expect || len(r.Partitions) == 0 || !a.validNewPartitions(r.Partitions, r.Members) {
 		return false
 	}
 	changed := *topic

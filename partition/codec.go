@@ -42,6 +42,9 @@ import (
 //	    23 BeginOutage      broker int32, epoch int64; likewise
 //	    24 EndOutages       leader int32; likewise
 //	    25 ChangeACLs       blob with a change (internal/acl/codec.go); from level 10 on
+//	    26 CreateTopic      as type 16; from level 14 on, if the topic has KeyHistory
+//	    27 ChangeTopic      as type 17, then KeyHistory bool for each config; likewise
+//	    28 RestoreTopic     as type 18; likewise
 //
 //	broker   id int32, epoch int64, addr string, rack string, directory 16 bytes,
 //	         incarnation 16 bytes, fenced bool, status, voter only bool
@@ -94,6 +97,9 @@ const (
 	typeBeginOutage
 	typeEndOutages
 	typeChangeACLs
+	typeCreateTopicWithKeyHistory
+	typeChangeTopicWithKeyHistory
+	typeRestoreTopicWithKeyHistory
 )
 
 // Decoding limits, which are far above anything that is written, and the minimum encoded sizes of
@@ -158,7 +164,6 @@ func EncodeRecords(recs []Record) []byte {
 			w.Uint8(typeSetResize)
 			r.Resize.encode(&w)
 		case RestoreTopic:
-			w.Uint8(typeRestoreTopic)
 			r.encode(&w)
 		case FinishRestore:
 			w.Uint8(typeFinishRestore)
@@ -243,6 +248,10 @@ func (d *decoder) readRecord(kind uint8) (Record, bool) {
 			d.failMalformedf("complete topic record without a setting that needs it")
 		}
 		return r, true
+	case typeCreateTopicWithKeyHistory:
+		return CreateTopic{Topic: d.readTopicWithKeyHistory(), Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)}, true
+	case typeChangeTopicWithKeyHistory:
+		return d.readChangeTopicWithKeyHistory(), true
 	case typeChangePartition:
 		return ChangePartition{
 			ID: DecodeID(&d.Reader), State: DecodeState(&d.Reader),
@@ -263,8 +272,10 @@ func (d *decoder) readRecord(kind uint8) (Record, bool) {
 		return decodePinLeader(&d.Reader), true
 	case typeSetResize:
 		return SetResize{Resize: decodeResize(&d.Reader)}, true
-	case typeRestoreTopic:
-		return d.readRestoreTopic(), true
+	case typeRestoreTopic, typeRestoreTopicWithKeyHistory:
+		r := d.readRestoreTopic()
+		r.Topic.Config.KeyHistory = kind == typeRestoreTopicWithKeyHistory
+		return r, true
 	case typeFinishRestore:
 		return FinishRestore{Mark: d.String(MaxRestoreMark)}, true
 	case typeSetPlacement:

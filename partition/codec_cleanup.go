@@ -41,6 +41,12 @@ func (c TopicConfig) encodeCleanupSettingsIfSet(w *wire.Writer) {
 
 // encode writes the record with the oldest type that can hold it.
 func (r CreateTopic) encode(w *wire.Writer) {
+	if r.Topic.Config.KeyHistory {
+		w.Uint8(typeCreateTopicWithKeyHistory)
+		r.Topic.encodeComplete(w)
+		encodeList(w, r.Members, Member.Encode)
+		return
+	}
 	if r.Topic.needsCompleteEncoding() {
 		w.Uint8(typeCreateTopicComplete)
 		r.Topic.encodeComplete(w)
@@ -62,6 +68,11 @@ func (r CreateTopic) encode(w *wire.Writer) {
 
 // encode writes the record with the oldest type that can hold it.
 func (r ChangeTopic) encode(w *wire.Writer) {
+	if r.hasKeyHistory() {
+		w.Uint8(typeChangeTopicWithKeyHistory)
+		r.encodeWithKeyHistory(w)
+		return
+	}
 	if r.needsCompleteEncoding() {
 		w.Uint8(typeChangeTopicComplete)
 		r.encodeComplete(w)

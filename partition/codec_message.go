@@ -447,6 +447,7 @@ func (m *Image) Encode(w *wire.Writer) {
 			w.Int64(int64(m.Age))
 		}
 	})
+	w.Field(14, func(w *wire.Writer) { encodeTopicsWithKeyHistory(w, m.Topics) })
 }
 
 // DecodeImage is the inverse of Encode.
@@ -484,13 +485,15 @@ func DecodeImage(b []byte) (Image, error) {
 		case 13:
 			m.Age = time.Duration(r.Int64())
 			m.ReportsAge = true
+		case 14:
+			decodeTopicsWithKeyHistory(r, m.Topics)
 		}
 	})
 	return m, err
 }
 
 // Encode appends m to a message. A controller of an earlier release would skip the optional
-// fields, so requests that have them use separate kinds.
+// fields, so requests that have them use separate kinds, or wait for a metadata level.
 func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 	m.Config.encode(w)
 	w.Field(1, func(w *wire.Writer) {
@@ -505,6 +508,7 @@ func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 			w.String(m.KafkaConfigs)
 		}
 	})
+	w.Field(5, m.Config.encodeKeyHistoryIfSet)
 }
 
 // DecodeCreateTopicRequest is the inverse of Encode. The config is not validated.
@@ -521,6 +525,8 @@ func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 			m.Config.decodeTimestampSettings(r)
 		case 4:
 			m.KafkaConfigs = r.String(maxKafkaConfigsLength)
+		case 5:
+			m.Config.KeyHistory = r.Bool()
 		}
 	})
 	return m, err

@@ -38,7 +38,8 @@ func (c TopicConfig) encodeTimestampSettingsIfSet(w *wire.Writer) {
 	}
 }
 
-// encodeComplete writes a configuration with all its fields, and the Kafka configs that go with it.
+// encodeComplete writes a configuration with all its fields except KeyHistory, and the Kafka configs
+// that go with it.
 func (c TopicConfig) encodeComplete(w *wire.Writer, kafkaConfigs string) {
 	c.encode(w)
 	c.encodeExtensionFields(w)
@@ -62,19 +63,26 @@ func (r ChangeTopic) needsCompleteEncoding() bool {
 	return r.Expect.hasTimestampSettings() || r.Config.hasTimestampSettings() || r.ExpectKafkaConfigs != "" || r.KafkaConfigs != ""
 }
 
-// encodeComplete writes a topic with all its fields.
+// encodeComplete writes a topic with all its fields except KeyHistory.
 func (t Topic) encodeComplete(w *wire.Writer) {
 	t.encode(w)
 	t.Config.encodeExtensionFields(w)
 	t.encodeAdditions(w)
 }
 
-// readCompleteTopic is the inverse of [Topic.encodeComplete]. Each topic has exactly one encoding,
-// so it rejects a topic that an older type could hold.
-func (d *decoder) readCompleteTopic() Topic {
+// readTopicAndAdditions is the inverse of [Topic.encodeComplete].
+func (d *decoder) readTopicAndAdditions() Topic {
 	t := d.readTopic()
 	d.readKeyHashAndCleanupSettings(&t.Config)
-	if t.decodeAdditions(&d.Reader); !t.needsCompleteEncoding() {
+	t.decodeAdditions(&d.Reader)
+	return t
+}
+
+// readCompleteTopic is like readTopicAndAdditions, but rejects a topic that an older type could hold,
+// because each topic has exactly one encoding.
+func (d *decoder) readCompleteTopic() Topic {
+	t := d.readTopicAndAdditions()
+	if !t.needsCompleteEncoding() {
 		d.failMalformedf("complete topic record without a setting that needs it")
 	}
 	return t

@@ -60,7 +60,8 @@ const (
 //
 // When a TopicConfig is used to alter a topic, zero fields leave the current settings unchanged.
 // Kafka's admin requests, sent to a Kafka listener, can make a few changes that Client.AlterTopic
-// cannot: they can change SegmentBytes, lower MaxBatchBytes, and turn any bool field off.
+// cannot: they can change SegmentBytes, lower MaxBatchBytes, and turn off any bool field except
+// KeyHistory.
 type TopicConfig struct {
 	// Name is the name of the topic, and is required. It consists of 1 to 249 of the characters a-z
 	// A-Z 0-9 . _ - and must not be "." or "..". The names of two topics must differ in more than
@@ -93,14 +94,14 @@ type TopicConfig struct {
 	// Retention, or within a minute if that is longer. Retention does not apply to the committed
 	// offsets of consumer groups, which are kept as long as the topic exists.
 	//
-	// Zero means 7 days. -1 means forever.
+	// Zero means 7 days, or forever with KeyHistory. -1 means forever.
 	Retention time.Duration
 
 	// RetentionBytes limits the size of each partition (retention.bytes). The oldest segments are
 	// deleted as long as at least this many bytes remain, so a partition can be somewhat larger.
 	//
-	// Zero means no limit, except on an in-memory broker, where it means 256 MiB, or less if the
-	// broker's memory is full. -1 means no limit.
+	// Zero means no limit, except on an in-memory broker and without KeyHistory, where it means
+	// 256 MiB, or less if the broker's memory is full. -1 means no limit.
 	RetentionBytes int64
 
 	// SegmentBytes is the size at which a partition starts a new segment file (segment.bytes), from
@@ -194,10 +195,11 @@ type TopicConfig struct {
 	// KeyHistory makes the brokers index every record by its key, for Topic.History and
 	// Producer.SendIfUnchanged. Each record must then have a key, and be in the partition that KeyHash
 	// gives. Such a topic cannot be compacted or get more partitions, and a zero Retention or
-	// RetentionBytes means no limit. The setting can be turned on only until the topic's first record.
+	// RetentionBytes means no limit. The setting can be turned on only until the topic's first record,
+	// which also lifts the default limits, and can never be turned off.
 	//
 	// The default is off.
-	KeyHistory bool
+	KeyHistory bool `json:",omitzero"`
 }
 
 // WithDefaults returns c with each zero field replaced by its default. brokers is the number of
@@ -215,10 +217,13 @@ func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	}
 	if c.Retention == 0 {
 		c.Retention = defaultRetention
+		if c.KeyHistory {
+			c.Retention = -1
+		}
 	}
 	if c.RetentionBytes == 0 {
 		c.RetentionBytes = -1
-		if inMemory {
+		if inMemory && !c.KeyHistory {
 			c.RetentionBytes = defaultInMemoryRetentionBytes
 		}
 	}
@@ -255,6 +260,9 @@ func (c TopicConfig) Level() int32 {
 // canReplace reports whether c may replace the configuration before, that is, whether it keeps the
 // fields that a [ChangeTopic] record cannot change.
 func (c TopicConfig) canReplace(before TopicConfig) bool {
+	if before.KeyHistory && !c.KeyHistory {
+		return false
+	}
 	return c.Name == before.Name && c.Partitions == before.Partitions && c.Durability == before.Durability && c.KeyHash == before.KeyHash
 }
 

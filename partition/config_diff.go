@@ -5,9 +5,11 @@ import "fmt"
 // Remedies that error messages give for a field that differs.
 const (
 	remedyAlterTopic    = "change it with Client.AlterTopic"
+	remedyAlterUnused   = "turn it on with Client.AlterTopic before the topic's first record, or else use a new topic"
 	remedyReassign      = "change it with Client.Reassign, one partition after another"
 	remedyAddPartitions = "add partitions with Client.AddPartitions"
 	remedyCannotShrink  = "partitions cannot be taken away"
+	remedyFixedByKeys   = "a topic with KeyHistory cannot get more partitions"
 	remedyCannotLower   = "it can be raised, but not lowered"
 	remedyImmutable     = "it cannot be changed"
 )
@@ -62,10 +64,12 @@ func (c TopicConfig) Mismatch(want TopicConfig) error {
 // With returns c, the configuration of an existing topic, with the non-zero fields of change
 // applied. If change modifies a field that Client.AlterTopic cannot change, the error matches
 // [InvalidTopic] and names the call to use instead, if there is one.
+//
+// Turning on KeyHistory lifts each retention limit that has a default value, unless change sets it.
 func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 	var others []configDiff
 	for _, d := range c.differences(change) {
-		if d.remedy != remedyAlterTopic {
+		if d.remedy != remedyAlterTopic && d.remedy != remedyAlterUnused {
 			others = append(others, d)
 		}
 	}
@@ -73,6 +77,14 @@ func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 		return c, err
 	}
 	change.Compact = change.Compact || change.CompactAndDelete
+	if change.KeyHistory && !c.KeyHistory {
+		if c.Retention == defaultRetention {
+			c.Retention = -1
+		}
+		if c.RetentionBytes == defaultInMemoryRetentionBytes {
+			c.RetentionBytes = -1
+		}
+	}
 	for _, group := range topicSettings {
 		for _, s := range group.settings {
 			s.copyIfSet(&c, &change)

@@ -125,6 +125,13 @@ var topicSettings = []settingGroup{
 			check:     atLeast(time.Millisecond, "no limit"),
 		},
 	}},
+	{level: LevelOfKeyHistory, checkCombination: checkKeyHistory, settings: []anySetting{
+		setting[bool]{
+			name:   "KeyHistory",
+			field:  func(c *TopicConfig) *bool { return &c.KeyHistory },
+			remedy: func(_, _ bool) string { return remedyAlterUnused },
+		},
+	}},
 }
 
 // A settingGroup holds the settings that must stay zero below a metadata level.
@@ -188,6 +195,9 @@ func (s setting[T]) diff(have, want *TopicConfig) (configDiff, bool) {
 	d := configDiff{field: s.name, have: from, want: to, remedy: remedyAlterTopic}
 	if s.remedy != nil {
 		d.remedy = s.remedy(from, to)
+	}
+	if d.remedy == remedyAddPartitions && have.KeyHistory {
+		d.remedy = remedyFixedByKeys
 	}
 	return d, true
 }

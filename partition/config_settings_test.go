@@ -39,6 +39,8 @@ func TestEveryTopicSettingIsStoredInRecordOfItsLevel(t *testing.T) {
 		typeCreateTopicWithKeyHash: LevelOfKeyHash,
 		typeCreateTopicExtended:    LevelOfCleanupSettings,
 		typeCreateTopicComplete:    LevelOfKafkaConfigs,
+
+		typeCreateTopicWithKeyHistory: LevelOfKeyHistory,
 	}
 	for field := range reflect.TypeFor[TopicConfig]().Fields() {
 		c := withField(TopicConfig{}, field.Name, 1)

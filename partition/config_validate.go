@@ -92,3 +92,10 @@ func checkCompactionLags(c *TopicConfig) error {
 	}
 	return nil
 }
+
+func checkKeyHistory(c *TopicConfig) error {
+	if c.KeyHistory && (c.Compact || c.CompactAndDelete) {
+		return errors.New("a topic with KeyHistory cannot be compacted, because that would remove the earlier records of each key; use a separate topic for the latest values")
+	}
+	return nil
+}

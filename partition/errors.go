@@ -46,7 +46,7 @@ const (
 	StorageFailed        Code = 36 // the broker's disk failed; the outcome is unknown
 	DiskFull             Code = 37 // the broker's disk is full; nothing was written
 	InvalidTimestamp     Code = 38 // a timestamp is more than MaxTimestampAhead in the future; nothing was written
-	MissingKey           Code = 39 // a record for a compacted topic has no key; nothing was written
+	MissingKey           Code = 39 // a record for a topic with Compact or KeyHistory has no key; nothing was written
 	NotController        Code = 40 // retry at the controller
 	StalePartitionEpoch  Code = 41 // the ISR proposal is based on an outdated partition state
 	IneligibleReplica    Code = 42 // a proposed member is fenced, unknown or has another broker epoch; nothing was applied

@@ -49,7 +49,7 @@ func TestErrorCodeReportsWhetherWriteMayHaveSucceeded(t *testing.T) {
 
 func TestErrorCodeReportsWhetherItIsRetriable(t *testing.T) {
 	definite := []Code{
-		OK, Malformed, Unsupported, Denied, TopicExists, InvalidTopic, TopicDeleted, StaleBroker, OutOfRange, CorruptBatch, BatchTooLarge, InvalidTimestamp, TimestampTooOld, MissingKey, SnapshotRequired,
+		OK, Malformed, Unsupported, Denied, TopicExists, InvalidTopic, TopicDeleted, StaleBroker, OutOfRange, CorruptBatch, BatchTooLarge, InvalidTimestamp, TimestampTooOld, MissingKey, WrongPartition, SnapshotRequired,
 		NewLeaderElected, UnknownBroker, InvalidVoters, BrokerInUse, UnknownMember, FencedMember, StaleMember, UnknownGroup, GroupNotEmpty, FencedInstance,
 		OutOfSequence, UnknownProducer, StaleProducer, ReplicaDamaged, TopicIDUsed, NotRestoring,
 		FencedProducer, TransactionAborted, InvalidTransactionState, UnknownTransaction, InvalidTransactionTimeout,

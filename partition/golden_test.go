@@ -46,7 +46,9 @@ func (f *structFieldFiller) fill(v reflect.Value) {
 			if !f.complete && slices.Contains([]string{"SegmentAge", "KafkaConfigs", "ExpectKafkaConfigs"}, declared.Name) {
 				break // this field and those after it have their own record types
 			}
-			f.fill(field)
+			if declared.Name != "KeyHistory" { // so has this one
+				f.fill(field)
+			}
 		}
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
@@ -125,7 +127,7 @@ func TestRecordEncodingMatchesGoldenFile(t *testing.T) {
 	pin(BeginOutage{}, XXHash64)
 	pin(EndOutages{}, XXHash64)
 	require.Equal(t, want, got)
-	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, typeChangeACLs + 1}) // acl_test.go pins that type
+	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, typeRestoreTopicWithKeyHistory + 1}) // codec_keyhistory_test.go pins that type
 	require.ErrorIs(t, err, Unsupported, "a record type has no golden sample")
 }
 

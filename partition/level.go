@@ -23,7 +23,7 @@ import "fmt"
 //	level 11 no records, but transactional batches that their coordinator does not know yet
 //	level 12 no records, but share groups in the offsets topic
 //	level 13 no records, but the key index in a partition's directory, and lookups by key
-//	level 14 topics with KeyHistory
+//	level 14 records 26 to 28, and snapshot record 17
 //
 // To add a record type, add a line here, raise NewestLevel, and write the record only if
 // [Table.Level] has reached that level. No request that needs a new level may raise it, because the

@@ -28,7 +28,7 @@ func TestDecodeRejectsNewerMetadataLevel(t *testing.T) {
 	require.Equal(t, "01"+"01"+"08"+"0000000e", hex.EncodeToString(entry))
 	_, err := DecodeRecords(entry)
 	require.ErrorIs(t, err, Unsupported)
-	require.ErrorContains(t, err, "has level 14, and this release reads up to level 13; start a newer release")
+	require.ErrorContains(t, err, "has level 15, and this release reads up to level 14; start a newer release")
 
 	table := NewTable()
 	table.Apply(1, []Record{SetLevel{Level: NewestLevel + 1}})

@@ -50,9 +50,10 @@ type (
 	FinishRestore struct{ Mark string }
 
 	// ChangeTopic replaces a topic's configuration. The name, number of partitions, durability and
-	// key hash must stay the same. If MinISR changes, the ELR of each partition is cleared, and its
-	// members move to LastKnownELR unless the ISR satisfies the new value. Each partition epoch is
-	// then incremented too, so a broker that knows the new epoch also knows the new MinISR.
+	// key hash must stay the same, and KeyHistory must stay on. If MinISR changes, the ELR of each
+	// partition is cleared, and its members move to LastKnownELR unless the ISR satisfies the new value.
+	// Each partition epoch is then incremented too, so a broker that knows the new epoch also knows the
+	// new MinISR.
 	//
 	// The record is skipped if the topic does not exist, if Expect and ExpectKafkaConfigs are not
 	// its current configuration, or if MinISR would be raised above the ISR size of any partition.
@@ -69,8 +70,8 @@ type (
 	DeleteTopic struct{ Topic UUID }
 
 	// AddPartitions appends partitions to a topic that has Expect partitions. It is skipped if the
-	// topic does not exist or has a different number of partitions, or if the new partitions fail
-	// the checks of [CreateTopic].
+	// topic does not exist, has KeyHistory or a different number of partitions, or if the new
+	// partitions fail the checks of [CreateTopic].
 	AddPartitions struct {
 		Topic      UUID
 		Expect     int

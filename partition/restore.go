@@ -58,15 +58,18 @@ func (a *recordApplier) finishRestore(r FinishRestore) bool {
 }
 
 func (r RestoreTopic) encode(w *wire.Writer) {
+	if r.Topic.Config.KeyHistory {
+		w.Uint8(typeRestoreTopicWithKeyHistory)
+	} else {
+		w.Uint8(typeRestoreTopic)
+	}
 	r.Topic.encodeComplete(w)
 	encodeList(w, r.Members, Member.Encode)
 	w.String(r.Mark)
 }
 
 func (d *decoder) readRestoreTopic() (r RestoreTopic) {
-	r.Topic = d.readTopic()
-	d.readKeyHashAndCleanupSettings(&r.Topic.Config)
-	r.Topic.decodeAdditions(&d.Reader)
+	r.Topic = d.readTopicAndAdditions()
 	r.Members = decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)
 	r.Mark = d.String(MaxRestoreMark)
 	return r

@@ -58,6 +58,7 @@ func (m *RestoreTopicRequest) Encode(w *wire.Writer) {
 	w.ID(m.Topic)
 	w.String(m.Mark)
 	w.Bool(m.ValidateOnly)
+	w.Field(1, m.Config.encodeKeyHistoryIfSet)
 }
 
 // DecodeRestoreTopicRequest is the inverse of Encode. The config is not validated.
@@ -65,7 +66,12 @@ func DecodeRestoreTopicRequest(b []byte) (m RestoreTopicRequest, err error) {
 	d := newDecoder(b)
 	m.Config, m.KafkaConfigs = d.readCompleteConfig()
 	m.FormerlyCompacted, m.Topic, m.Mark, m.ValidateOnly = d.Bool(), d.ID(), d.String(MaxRestoreMark), d.Bool()
-	return m, d.skipOptionalFields()
+	err = d.readOptionalFields(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Config.KeyHistory = r.Bool()
+		}
+	})
+	return m, err
 }
 
 // Encode appends m to a message.

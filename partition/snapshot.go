@@ -43,6 +43,7 @@ import (
 //	                follows the type 14 records
 //	    16 ACLs     changed at int64, policy (internal/acl/codec.go); follows the outages, and is
 //	                omitted if the cluster has never had a policy
+//	    17 topic    as type 11; replaces types 2, 5, 6 and 11 if the topic has KeyHistory
 //
 // As with entries, a released record type is supported forever, and changing its fields requires a
 // new type. Tables built from the same entries produce identical bytes.
@@ -65,6 +66,7 @@ const (
 	snapshotTypeDeletionBacklog
 	snapshotTypeOutage
 	snapshotTypeACLs
+	snapshotTypeTopicWithKeyHistory
 )
 
 // Snapshot serializes the table. [DecodeSnapshot] is its inverse.
@@ -126,6 +128,9 @@ func (t *Table) Snapshot() []byte {
 // encodeSnapshotRecord writes the topic with the oldest type that can hold it.
 func (t Topic) encodeSnapshotRecord(w *wire.Writer) {
 	switch {
+	case t.Config.KeyHistory:
+		w.Uint8(snapshotTypeTopicWithKeyHistory)
+		t.encodeComplete(w)
 	case t.needsCompleteEncoding():
 		w.Uint8(snapshotTypeTopicComplete)
 		t.encodeComplete(w)
@@ -174,6 +179,8 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 			im.Topics = append(im.Topics, topic)
 		case snapshotTypeTopicComplete:
 			im.Topics = append(im.Topics, d.readCompleteTopic())
+		case snapshotTypeTopicWithKeyHistory:
+			im.Topics = append(im.Topics, d.readTopicWithKeyHistory())
 		case snapshotTypeLevelUpgradeOffset:
 			if lifecycleSince = d.readOffset(); lifecycleSince <= 0 {
 				d.failMalformedf("level reached at offset %d", lifecycleSince)

@@ -42,6 +42,9 @@ func (r *Router) RestoreTopic(ctx context.Context, req partition.RestoreTopicReq
 	if err := errors.Join(partition.CheckName(req.Config.Name), checkRestoreMark(req.Mark)); err != nil {
 		return partition.UUID{}, WrapError(op, err)
 	}
+	if err := r.checkKeyHistorySupported(ctx, req.Config); err != nil {
+		return partition.UUID{}, WrapError(op, err)
+	}
 	build := func(log.Offset) partition.RestoreTopicRequest { return req }
 	if _, err := SendAdminRequest(ctx, r, op, protocol.RestoreTopic, build, partition.InvalidReplicas); err != nil {
 		return partition.UUID{}, err

@@ -22,7 +22,7 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 // createTopicMethod returns the oldest method whose controllers know every field that req sets.
 func createTopicMethod(req partition.CreateTopicRequest) *protocol.Method[partition.CreateTopicRequest, partition.CreateTopicResponse] {
 	switch level := req.Config.Level(); {
-	case level == partition.LevelOfKafkaConfigs || req.KafkaConfigs != "":
+	case level >= partition.LevelOfKafkaConfigs || req.KafkaConfigs != "":
 		return protocol.CreateTopicComplete
 	case level == partition.LevelOfCleanupSettings:
 		return protocol.CreateTopicExtended
@@ -42,6 +42,9 @@ func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicReque
 		if err := r.awaitWriteHolds(ctx); err != nil {
 			return WrapError(op, err)
 		}
+	}
+	if err := r.checkKeyHistorySupported(ctx, cfg); err != nil {
+		return WrapError(op, err)
 	}
 	var timer AttemptTimer
 	for {

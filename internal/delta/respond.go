@@ -14,7 +14,7 @@ import (
 
 // format is a part of every [Version.Scope]. A release that changes the content of an image, its
 // filtering or the meaning of an ACL must increase it, so that no view mixes two releases' content.
-const format = 1
+const format = 2
 
 // A Source waits as long as req allows, and then returns the result of [History.Since], with the
 // fields that are not stored in records.

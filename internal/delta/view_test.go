@@ -10,7 +10,7 @@ import (
 )
 
 func TestFormatCoversEveryFieldOfAnImage(t *testing.T) {
-	fieldsByFormat := map[int]int{1: 20}
+	fieldsByFormat := map[int]int{1: 20, 2: 20}
 	require.Equal(t, fieldsByFormat[format], reflect.TypeFor[partition.Image]().NumField(),
 		"add the new field to Table.ImageOf, Viewer.filter, View.patch and the model, and increase format")
 }

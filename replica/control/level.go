@@ -126,12 +126,18 @@ func (p *metadataPlan) raiseMetadataLevel(level int32) {
 	p.addEvent(Event{Kind: LevelRaised, Level: level})
 }
 
+const keyHistoryLevelText = "KeyHistory needs a newer metadata level: " + upgrade.Remedy
+
 // ensureMetadataLevelForTopic raises the metadata level to that of a topic's settings, if they were
 // added after the key hash. If that is not possible, it returns an error code and a reason. The
-// error is permanent only if a broker is known to run an earlier release.
+// error is permanent only if a broker is known to run an earlier release, or no request may raise
+// the level.
 func (p *metadataPlan) ensureMetadataLevelForTopic(level int32) (code partition.Code, reason string) {
 	if level < partition.LevelOfCleanupSettings || p.ensureMetadataLevel(level) {
 		return partition.OK, ""
+	}
+	if level == partition.LevelOfKeyHistory {
+		return partition.Unsupported, keyHistoryLevelText
 	}
 	needs := "SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete need every broker to support them"
 	if level == partition.LevelOfKafkaConfigs {

@@ -35,6 +35,8 @@ func (r *restoreTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 		return r.reject(partition.InvalidTopic, "%s", errorText(err))
 	}
 	switch old, silent := p.controller.brokersBelowLevel(partition.LevelOfRestore); {
+	case cfg.KeyHistory && t.Level() < partition.LevelOfKeyHistory:
+		return r.reject(partition.Unsupported, keyHistoryLevelText)
 	case len(old) > 0:
 		return r.reject(partition.Unsupported, "broker %d runs an earlier release, which cannot restore; upgrade all brokers", old[0])
 	case len(silent) > 0:

@@ -76,6 +76,8 @@ func (r *addPartitionsHandler) respondOrPlanRecords(p *metadataPlan) any {
 		return r.reject(partition.InvalidTopic, "it is being restored; add partitions after the restore")
 	case r.req.Total < have:
 		return r.reject(partition.InvalidTopic, "it has %d partitions, and they cannot be taken away", have)
+	case cfg.KeyHistory:
+		return r.reject(partition.InvalidTopic, "it has KeyHistory, and more partitions would separate keys from their records; copy them to a new topic")
 	case r.attempts >= maxProposalAttempts:
 		return r.errorResponse(partition.NotAttempted)
 	}
@@ -137,6 +139,9 @@ func (r *replaceTopicConfigHandler) respondOrPlanRecords(p *metadataPlan) any {
 	if rejection != nil {
 		return rejection
 	}
+	// The request does not carry KeyHistory, and its sender may not know the setting.
+	change.Expect.KeyHistory = topic.Config.KeyHistory
+	change.Config.KeyHistory = topic.Config.KeyHistory
 	current, cfg := topic.Config, change.Config.WithDefaults(topic.Config.Replicas, p.controller.cfg.InMemory)
 	switch {
 	case cfg == current && change.KafkaConfigs == topic.KafkaConfigs:

@@ -50,7 +50,7 @@ func (r *createTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 	}
 	level := cfg.Level()
 	if r.kafkaConfigs != "" {
-		level = partition.LevelOfKafkaConfigs
+		level = max(level, partition.LevelOfKafkaConfigs)
 	}
 	if code, reason := p.ensureMetadataLevelForTopic(level); code != partition.OK {
 		return r.reject(code, reason)

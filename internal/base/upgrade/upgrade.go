@@ -21,6 +21,9 @@ const (
 	Delay = 7 * 24 * time.Hour
 )
 
+// Remedy ends the error of a feature whose metadata level the cluster has not reached.
+const Remedy = `upgrade all brokers, and wait a week or run "samsa upgrade finalize"`
+
 // A FinalizeRequest asks the controller to raise the metadata level to the highest one that a broker
 // supports.
 type FinalizeRequest struct {

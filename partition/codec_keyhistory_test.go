@@ -1,0 +1,111 @@
+package partition
+
+import (
+	"encoding/hex"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/samsalog/samsa/transport/wire"
+	"github.com/stretchr/testify/require"
+)
+
+func topicWithKeyHistory() Topic {
+	t := topicWithAllSettings()
+	t.Config.KeyHistory = true
+	return t
+}
+
+// testdata/golden/level-14.txt pins records 26 to 28, and then a snapshot with record 17. See golden_test.go.
+func TestKeyHistoryEncodingMatchesGoldenFile(t *testing.T) {
+	topic := topicWithKeyHistory()
+	create := CreateTopic{Topic: topic, Members: []Member{{1, 2}}}
+	longer := topic.Config
+	longer.Retention = -1
+	var got []string
+	for _, rec := range []Record{
+		create,
+		ChangeTopic{Topic: topic.ID, Expect: topicWithAllSettings().Config, Config: topic.Config, KafkaConfigs: "a=b\n"},
+		ChangeTopic{Topic: topic.ID, Expect: topic.Config, Config: longer},
+		RestoreTopic{CreateTopic: create, Mark: "mark"},
+	} {
+		b := EncodeRecords([]Record{rec})
+		got = append(got, hex.EncodeToString(b))
+		recs, err := DecodeRecords(b)
+		require.NoError(t, err)
+		require.Equal(t, []Record{rec}, recs)
+	}
+	table, err := Restore(Image{Offset: 9, Level: LevelOfKeyHistory, Topics: []Topic{topic}})
+	require.NoError(t, err)
+	got = append(got, hex.EncodeToString(table.Snapshot()))
+	decoded, err := DecodeSnapshot(table.Snapshot())
+	require.NoError(t, err)
+	require.Equal(t, []Topic{topic}, decoded.Topics())
+
+	golden, err := os.ReadFile("testdata/golden/level-14.txt")
+	require.NoError(t, err)
+	require.Equal(t, strings.Fields(string(golden)), got)
+}
+
+// requireOptionalField checks that with survives its encoding, and that this only appends to that of
+// without, so that an earlier release can read it.
+func requireOptionalField[T any, P interface {
+	*T
+	Encode(*wire.Writer)
+}](t *testing.T, decode func([]byte) (T, error), without, with T) {
+	t.Helper()
+	var short, long wire.Writer
+	P(&without).Encode(&short)
+	P(&with).Encode(&long)
+	got, err := decode(long.Bytes())
+	require.NoError(t, err)
+	require.Equal(t, with, got)
+	require.Equal(t, short.Bytes(), long.Bytes()[:len(short.Bytes())])
+}
+
+func TestKeyHistoryIsAnOptionalFieldOfMessages(t *testing.T) {
+	off, on := TopicConfig{Name: "a", LogAppendTime: true}, TopicConfig{Name: "a", LogAppendTime: true, KeyHistory: true}
+	requireOptionalField(t, DecodeCreateTopicRequest, CreateTopicRequest{Config: off}, CreateTopicRequest{Config: on})
+	requireOptionalField(t, DecodeAlterTopicRequest, AlterTopicRequest{Config: off}, AlterTopicRequest{Config: on})
+	requireOptionalField(t, DecodeRestoreTopicRequest, RestoreTopicRequest{Config: off}, RestoreTopicRequest{Config: on})
+	requireOptionalField(t, DecodeImage, Image{Topics: []Topic{{Config: off}, {Config: off}}}, Image{Topics: []Topic{{Config: off}, {Config: on}}})
+}
+
+func TestKeyHistoryLiftsOnlyDefaultRetentionLimits(t *testing.T) {
+	const week, size = 7 * 24 * time.Hour, 256 << 20
+	created := TopicConfig{KeyHistory: true}.WithDefaults(1, true)
+	require.EqualValues(t, -1, created.Retention)
+	require.EqualValues(t, -1, created.RetentionBytes)
+
+	for name, tt := range map[string]struct{ stored, change, want TopicConfig }{
+		"defaults":      {want: TopicConfig{Retention: -1, RetentionBytes: -1}},
+		"stored limits": {stored: TopicConfig{Retention: time.Hour, RetentionBytes: 5}, want: TopicConfig{Retention: time.Hour, RetentionBytes: 5}},
+		"named limits":  {change: TopicConfig{Retention: week, RetentionBytes: size}, want: TopicConfig{Retention: week, RetentionBytes: size}},
+		"already on":    {stored: TopicConfig{KeyHistory: true, Retention: week, RetentionBytes: size}, want: TopicConfig{Retention: week, RetentionBytes: size}},
+	} {
+		tt.change.KeyHistory = true
+		tt.want.KeyHistory = true
+		got, err := tt.stored.WithDefaults(1, true).With(tt.change)
+		require.NoError(t, err, name)
+		require.Equal(t, tt.want.WithDefaults(1, true), got, name)
+	}
+}
+
+func TestTableKeepsKeyHistoryAndItsPartitions(t *testing.T) {
+	for _, keyHistory := range []bool{false, true} {
+		topic := topicWithAllSettings()
+		topic.Config.KeyHistory = keyHistory
+		table, err := Restore(Image{Offset: 9, Level: LevelOfKeyHistory, Brokers: []Broker{{ID: 1, Epoch: 2}}, Topics: []Topic{topic}})
+		require.NoError(t, err)
+		off := topicWithAllSettings().Config
+		off.Retention = time.Hour
+		table.Apply(10, []Record{
+			ChangeTopic{Topic: topic.ID, Expect: topic.Config, Config: off, ExpectKafkaConfigs: topic.KafkaConfigs},
+			AddPartitions{Topic: topic.ID, Expect: 1, Partitions: topic.Partitions, Members: []Member{{1, 2}}},
+		})
+		got, _ := table.TopicByID(topic.ID)
+		require.Equal(t, keyHistory, got.Config.Retention == topic.Config.Retention)
+		require.Equal(t, keyHistory, len(got.Partitions) == 1)
+	}
+}
