@@ -80,7 +80,7 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 		rule("Produce", &partition.ProduceRequest{ID: jobs}, onRides(acl.Write), allow(acl.Write, acl.Topic, topics.JobTableTopic("rides"))),
 		rule("ProduceMany", produceMany(jobs), onRides(acl.Write), allow(acl.Write, acl.Topic, topics.JobTableTopic("rides"))),
 		rule("Read ReadSession", nil, onRides(acl.Read), allow(acl.Read, acl.Topic, "fares")),
-		rule("LookUpKeys FindCommittedEnd", nil, onRides(acl.Read)),
+		rule("LookUpKeys ReadKeyHistory FindCommittedEnd", nil, onRides(acl.Read)),
 		rule("PartitionInfo FindTime FindMaxTime", nil, onRides(acl.Describe)),
 		rule("PartitionInfo", &partition.InfoRequest{ID: rides, Producers: 1}, onRides(acl.Read)),
 		rule("DeleteBefore DeleteTopic", nil, onRides(acl.Delete)),

@@ -17,6 +17,7 @@ import (
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
@@ -191,6 +192,7 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"Commit", 38, &offsets.CommitRequest{Group: "g"}, on("", "g", samsa.OpJoin), &offsets.CommitResponse{Code: denied}, 0},
 		{"FetchOffsets", 39, &offsets.FetchRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &offsets.FetchResponse{Code: denied}, 0},
 		{"DescribeGroup", 40, &group.DescribeRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &group.DescribeResponse{Code: denied}, 0},
+		{"ReadKeyHistory", 94, &keyhistory.Request{ID: rides}, on("rides", "", samsa.OpRead), &keyhistory.Response{Code: denied}, 0},
 		{"LookUpKeys", 88, &keylookup.Request{ID: rides}, on("rides", "", samsa.OpRead), &keylookup.Response{Code: denied}, 0},
 		{"FindCommittedEnd", 90, &protocol.CommittedEndRequest{ID: rides}, on("rides", "", samsa.OpRead), &protocol.CommittedEndResponse{Code: denied}, 0},
 		{"FindTime", 41, &partition.FindTimeRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.FindTimeResponse{Code: denied}, 0},

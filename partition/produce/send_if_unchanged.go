@@ -34,7 +34,7 @@ func (p *Producer) SendIfUnchanged(ctx context.Context, last log.Offset, recs []
 	q, err := p.queueForKey(ctx, recs)
 	if err != nil {
 		p.countFailuresWithoutPartition(recs...)
-		failure := &Error{Partition: -1, Err: err}
+		failure := &Error{Err: err}
 		if len(recs) > 0 {
 			failure.Topic = recs[0].Topic
 		}

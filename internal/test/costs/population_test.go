@@ -34,6 +34,7 @@ type population struct {
 
 	id           partition.ID // partition 0 of topic
 	queue, table partition.ID // of a small topic, and of a compacted one
+	history      partition.ID // of a topic with KeyHistory
 
 	// In the groups with members, self owns all partitions of topic. The others read queue.
 	idleGroup, idleShareGroup                           string
@@ -73,8 +74,10 @@ func (f *fixture) populate(large dimension) {
 	f.id = f.createTopic(samsa.TopicConfig{Name: topic, Partitions: f.count(partitions)})
 	f.queue = f.createTopic(samsa.TopicConfig{Name: "queue"})
 	f.table = f.createTopic(samsa.TopicConfig{Name: "table", Compact: true})
+	f.history = f.createTopic(samsa.TopicConfig{Name: "history", KeyHistory: true})
 	f.produce(f.id)
 	f.produce(f.table)
+	f.produce(f.history)
 
 	var commits []offsets.PartitionCommit
 	for p := range partition.PartitionID(f.count(partitions)) {

@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
@@ -93,6 +94,7 @@ func queryLeader(f *fixture) {
 	f.expect(call(f, protocol.FindTime, partition.FindTimeRequest{ID: f.table}).Found)
 	f.expect(call(f, protocol.FindMaxTime, partition.FindMaxTimeRequest{ID: f.table}).Found)
 	f.expect(call(f, protocol.LookUpKeys, keylookup.Request{ID: f.table, Keys: [][]byte{[]byte("key")}}).Records[0])
+	f.expect(call(f, protocol.ReadKeyHistory, keyhistory.Request{ID: f.history, Key: []byte("key"), Until: 1}).Records)
 	call(f, protocol.Repair, repair.Request{ID: f.table}, nil)
 }
 

@@ -165,6 +165,7 @@ var samsaRows = []row{
 	{"samsa.FindTime", queryLeader, nil},
 	{"samsa.FindMaxTime", queryLeader, nil},
 	{"samsa.LookUpKeys", queryLeader, nil},
+	{"samsa.ReadKeyHistory", queryLeader, nil},
 	{"samsa.FindCommittedEnd", abortTransaction, nil},
 	{"samsa.Repair that lists damage", queryLeader, nil},
 	{"samsa.DeleteBefore", deleteBefore, exemptions{transactions: savesProducers}},

@@ -35,6 +35,8 @@ var importPaths = map[string]string{
 	"tcp":       "github.com/samsalog/samsa/transport/tcp",
 	"transport": "github.com/samsalog/samsa/transport", "require": "github.com/stretchr/testify/require",
 
+	"aes":           "crypto/aes",
+	"cipher":        "crypto/cipher",
 	"atomic":        "sync/atomic",
 	"proto":         "google.golang.org/protobuf/proto",
 	"synctest":      "testing/synctest",

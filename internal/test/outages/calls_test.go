@@ -197,6 +197,9 @@ var calls = []call{
 	{"Partition.DeleteBefore", leader, on(partition, func(ctx context.Context, p *samsa.Partition) error {
 		return errorOf(p.DeleteBefore(ctx, 1))
 	})},
+	{"Topic.History", leader, on(client, func(ctx context.Context, c *samsa.Client) error {
+		return firstError(c.Topic("accounts").History(ctx, []byte("tea"), 0))
+	})},
 	{"Partition.Range", leader, on(partition, func(ctx context.Context, p *samsa.Partition) error {
 		return firstError(p.Range(ctx, 0, -1))
 	})},
@@ -240,6 +243,9 @@ var calls = []call{
 	})},
 	{"Producer.SendIf", commit, on(producer, func(ctx context.Context, p *samsa.Producer) error {
 		return errorOf(p.SendIf(ctx, samsa.PartitionEnd{Topic: "events", Offset: 1}, []samsa.Record{event}))
+	})},
+	{"Producer.SendIfUnchanged", commit, on(producer, func(ctx context.Context, p *samsa.Producer) error {
+		return errorOf(p.SendIfUnchanged(ctx, 0, []samsa.Record{{Topic: "accounts", Key: []byte("tea")}}))
 	})},
 	{"Producer.Flush", commit, on(producer, func(ctx context.Context, p *samsa.Producer) error {
 		p.SendAsync(context.WithoutCancel(ctx), event, nil)
@@ -362,7 +368,7 @@ var calls = []call{
 // wrapsLastAttempt has the calls whose error may also match that of their last attempt, as released programs expect.
 var wrapsLastAttempt = []string{
 	"Client.BrokerStatus", "Consumer.Commit", "Consumer.CommitAt", "Consumer.Committed", "Transactor.Init",
-	"Producer.Send", "Producer.SendAll", "Producer.SendAsync", "Producer.SendIf", "Producer.SendTogether", "TypedTopic.Send",
+	"Producer.Send", "Producer.SendAll", "Producer.SendAsync", "Producer.SendIf", "Producer.SendIfUnchanged", "Producer.SendTogether", "TypedTopic.Send",
 	"service.Topic.Send", "service.Topic.Cancel", "service.Topic.Reschedule", "jobs.Cancel", "jobs.RunNow", "handle.Drop", "handle.SendBack",
 }
 

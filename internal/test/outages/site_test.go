@@ -173,10 +173,10 @@ var (
 	prices = samsa.JSON[int]("prices")
 )
 
-// createTopics creates the topics "events" and "prices", with one record each.
+// createTopics creates the topics "events", "accounts" and "prices", with one record each.
 func (s *site) createTopics() {
 	producer := s.producer(s.admin())
-	for _, cfg := range []samsa.TopicConfig{{Name: "events", Partitions: 1}, {Name: prices.Name, Partitions: 1, Compact: true}} {
+	for _, cfg := range []samsa.TopicConfig{{Name: "events", Partitions: 1}, {Name: "accounts", KeyHistory: true}, {Name: prices.Name, Partitions: 1, Compact: true}} {
 		require.NoError(s.t, s.admin().CreateTopic(s.context(), cfg))
 		_, err := producer.Send(s.context(), samsa.Record{Topic: cfg.Name, Key: []byte("tea"), Value: []byte("1")})
 		require.NoError(s.t, err)

@@ -44,6 +44,16 @@ func TestDenialIsQuickAndNamesTheMissingACL(t *testing.T) {
 			producer, _ := f.alice.NewProducer(samsa.ProducerConfig{})
 			return errorOf(producer.SendIf(f.ctx, samsa.PartitionEnd{Topic: "rides", Offset: 1}, []samsa.Record{record("rides", "v")}))
 		}},
+		"send if unchanged": {needs{onTopic(samsa.ACLWrite, "events")}, func(f *fixture) error {
+			producer, _ := f.alice.NewProducer(samsa.ProducerConfig{})
+			return errorOf(producer.SendIfUnchanged(f.ctx, -1, []samsa.Record{{Topic: "events", Key: []byte("k")}}))
+		}},
+		"history": {needs{onTopic(samsa.ACLRead, "events")}, func(f *fixture) (err error) {
+			for _, err = range f.alice.Topic("events").History(f.ctx, []byte("k"), 0) {
+				break
+			}
+			return err
+		}},
 		"read":             {needs{read}, consume(samsa.ConsumerConfig{Topics: []string{"rides"}})},
 		"read from a time": {needs{read}, consume(samsa.ConsumerConfig{Topics: []string{"rides"}, Start: samsa.StartAt(time.Unix(1, 0))})},
 		"read the offsets": {needs{onTopic(samsa.ACLRead, topics.Offsets)}, consume(samsa.ConsumerConfig{Topics: []string{topics.Offsets}})},
@@ -65,9 +75,10 @@ func TestDenialIsQuickAndNamesTheMissingACL(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/visible=%v", name, visible), func(t *testing.T) {
 				run(t, func(t *testing.T, f *fixture) {
 					f.seed("rides", "v")
+					require.NoError(t, f.root.CreateTopic(f.ctx, samsa.TopicConfig{Name: "events", KeyHistory: true}))
 					require.NoError(t, f.root.Group("old").Reset(f.ctx, samsa.StartLatest, "rides"))
 					if f.grant(c.needs...); visible {
-						f.grant(onTopic(samsa.ACLDescribe, "rides"))
+						f.grant(onTopic(samsa.ACLDescribe, "rides"), onTopic(samsa.ACLDescribe, "events"))
 					}
 					for _, missing := range c.needs {
 						f.revoke(missing)

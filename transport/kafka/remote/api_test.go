@@ -67,6 +67,8 @@ func testEveryMethod(ctx context.Context, t *testing.T, c *samsa.Client) {
 	producer, err := c.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	unsupported("Producer.SendIf", errorOf(producer.SendIf(ctx, end, []samsa.Record{{}})))
+	_, err = producer.SendIfUnchanged(ctx, -1, []samsa.Record{{Topic: name, Key: []byte("key")}})
+	holds("Producer.SendIfUnchanged", errors.Is(err, samsa.ErrInvalidTopic))
 	transactor, err := c.NewTransactor(samsa.TransactorConfig{ID: name})
 	works("Client.NewTransactor", err)
 	require.ErrorIs(t, transactor.Do(ctx, func(tx *samsa.Tx) error {
@@ -76,6 +78,7 @@ func testEveryMethod(ctx context.Context, t *testing.T, c *samsa.Client) {
 		return nil
 	}), samsa.ErrAborted)
 	works("Partition.OffsetAt", errorOf(part.OffsetAt(ctx, time.Now())))
+	holds("Topic.History", errors.Is(firstError(topic.History(ctx, []byte("key"), 0)), samsa.ErrInvalidTopic))
 	works("Partition.Range", firstError(part.Range(ctx, 0, -1)))
 	works("Partition.ReadUncommitted", firstError(part.ReadUncommitted().Range(ctx, 0, -1)))
 	works("Partition.Records", firstError(part.Records(ctx, 0)))

@@ -1,0 +1,99 @@
+// Accounts keeps bank accounts as events. A projection maintains a snapshot of each account, and
+// concurrent withdrawals never overdraw one.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"sync"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service"
+	"github.com/samsalog/samsa/service/handle"
+)
+
+// An Event is a deposit, or a withdrawal if its amount is negative.
+type Event struct {
+	Account string
+	Amount  int
+}
+
+// An Account is the result of its events below the offset Next.
+type Account struct {
+	Balance int
+	Next    samsa.Offset
+}
+
+func (a *Account) apply(e Event, at samsa.Offset) {
+	a.Balance += e.Amount
+	a.Next = at + 1
+}
+
+var (
+	events    = service.JSON("events", func(e Event) string { return e.Account }).With(samsa.TopicConfig{KeyHistory: true})
+	snapshots = service.StructState[Account]("accounts")
+)
+
+// load returns the current account, however far the projection lags.
+func load(ctx context.Context, app *service.App, name string) (Account, error) {
+	account, _, err := snapshots.Get(ctx, app, name)
+	if err != nil {
+		return Account{}, err
+	}
+	for m, err := range events.Codec.Read(app.Client().Topic("events").History(ctx, []byte(name), account.Next)) {
+		if err != nil {
+			return Account{}, err
+		}
+		account.apply(m.Value, m.Record.Offset)
+	}
+	return account, nil
+}
+
+// book stores an event unless it would overdraw the account.
+func book(ctx context.Context, app *service.App, e Event) error {
+	rec, err := events.Record(e)
+	if err != nil {
+		return err
+	}
+	for {
+		account, err := load(ctx, app, e.Account)
+		if err != nil {
+			return err
+		}
+		if account.Balance+e.Amount < 0 {
+			return errors.New("insufficient funds")
+		}
+		_, err = app.Producer().SendIfUnchanged(ctx, account.Next-1, []samsa.Record{rec})
+		if !errors.Is(err, samsa.ErrConflict) { // after a conflict, decide again
+			return err
+		}
+	}
+}
+
+func main() {
+	ctx, stop := context.WithCancel(context.Background())
+	app, err := service.Open(ctx, service.Config{}) // in memory; set Dir to store it on disk
+	if err != nil {
+		log.Fatal(err)
+	}
+	service.HandleState(app, "projection", events, snapshots, func(ctx context.Context, e Event, a *Account) error {
+		rec, _ := handle.Current(ctx)
+		a.apply(e, rec.Offset)
+		return nil
+	}, func(c *handle.Config) { c.Attempts = -1 }) // a projection must skip no event
+	app.Go("customers", func(ctx context.Context) error {
+		defer stop()
+		fmt.Println("deposit of 100:", book(ctx, app, Event{"ann", 100}))
+		var rivals sync.WaitGroup
+		for range 3 {
+			rivals.Go(func() { fmt.Println("withdrawal of 40:", book(ctx, app, Event{"ann", -40})) })
+		}
+		rivals.Wait()
+		return nil
+	})
+	if err := app.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+}
