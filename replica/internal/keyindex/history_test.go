@@ -44,6 +44,10 @@ func TestLongHistoryCostsOtherKeysFewReads(t *testing.T) {
 		require.Less(t, read, int64(200*blockSize)) // the long history fills 4,700 blocks
 	}
 	require.Len(t, r.readHistory("long", 0, math.MaxInt).Records, long)
+	for last := range log.Offset(2 * entriesPerBlock) { // some are at the end of a block
+		s, _ := r.inspect("long", others+last)
+		require.Equal(t, keyhistory.Committed, s.Last)
+	}
 	read := r.bytesReadBy(func() { require.Len(t, r.readHistory("long", long+others-10, math.MaxInt).Records, 10) })
 	require.Less(t, read, int64(64<<10))
 }

@@ -77,6 +77,18 @@ var mistakes = []overlay.Bug{
 		Edits: replace("merge.go", "dropsTombstones: i == 0", "dropsTombstones: true")},
 	{Name: "a search does not follow an overflow", Seed: 23,
 		Edits: replace("run_reader.go", "len(entries) < entriesPerBlock*entrySize", "true")},
+	{Name: "a history keeps only the latest entry in memory", Seed: 1,
+		Edits: replace("update.go", "x.superseded.add(added.hash, x.recent[added.hash])", "")},
+	{Name: "a history ends at the stable offset", Seed: 1,
+		Edits: replace("update.go", "if x.cfg.History {\n\t\treturn high\n\t}", "")},
+	{Name: "a merge drops the first undeleted entry of a history", Seed: 1,
+		Edits: replace("merge.go", "e.location.offset() < w.run.start", "e.location.offset() <= w.run.start")},
+	{Name: "a run is dropped with its first record", Seed: 1,
+		Edits: replace("merge.go", "x.runs[0].end <= x.checkpoint.start", "x.runs[0].base < x.checkpoint.start")},
+	{Name: "a seek skips the block that ends with its target", Test: "LongHistory",
+		Edits: replace("run_reader.go", "-entrySize:]), target) < 0", "-entrySize:]), target) <= 0")},
+	{Name: "a deletion discards a history", Test: "WithoutRebuild",
+		Edits: replace("checkpoint.go", "c.start <= start && start <= c.end", "c.start == start")},
 }
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }
