@@ -25,7 +25,7 @@ func TestMetadataLevelOnlyIncreases(t *testing.T) {
 // The error for metadata of an unsupported level tells the operator to start a newer release.
 func TestDecodeRejectsNewerMetadataLevel(t *testing.T) {
 	entry := EncodeRecords([]Record{SetLevel{Level: NewestLevel + 1}})
-	require.Equal(t, "01"+"01"+"08"+"0000000e", hex.EncodeToString(entry))
+	require.Equal(t, "01"+"01"+"08"+"0000000f", hex.EncodeToString(entry))
 	_, err := DecodeRecords(entry)
 	require.ErrorIs(t, err, Unsupported)
 	require.ErrorContains(t, err, "has level 15, and this release reads up to level 14; start a newer release")
