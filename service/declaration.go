@@ -147,7 +147,7 @@ func (a *App) createOrReconcile(ctx context.Context, declared samsa.TopicConfig)
 		}
 		if stored, exists := router.View.Topic(declared.Name); exists {
 			a.reconcile(ctx, stored, declared)
-			return nil
+			return a.ensureKeyHistory(ctx, declared)
 		}
 		wanted, err := a.inheritFromInputs(ctx, declared)
 		if err != nil {

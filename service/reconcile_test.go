@@ -36,6 +36,7 @@ func TestPlanChangesCoversEverySetting(t *testing.T) {
 		"LogAppendTime":      {{false, true, refusalRetimes}},
 		"MaxTimestampAge":    {{hour, 2 * hour, safe}, {hour, -1, safe}, {0, hour, refusalRejects}},
 		"MaxTimestampAhead":  {{0, 2 * hour, safe}, {0, time.Minute, refusalRejects}, {-1, 2 * hour, refusalRejects}},
+		"KeyHistory":         {{false, true, unchanged}, {true, false, unchanged}}, // left to ensureKeyHistory
 	}
 	named := samsa.TopicConfig{Name: "t"}
 	for _, field := range reflect.VisibleFields(reflect.TypeOf(named))[1:] {

@@ -19,7 +19,7 @@ func (c change) isSafeWhileUnused(stored samsa.TopicConfig, role topics.Role) bo
 		return role == topics.Cron && c.field != "Partitions" && c.isSafeWhileUnused(stored, topics.Application)
 	}
 	if c.field == "Partitions" {
-		return c.settings.Partitions > stored.Partitions
+		return c.settings.Partitions > stored.Partitions && !stored.KeyHistory
 	}
 	if stored.Retention == 0 { // a client of Kafka sees zeros if it may not read the settings
 		return false

@@ -58,6 +58,7 @@ func TestUnusedTopicTakesOnlySettingsThatReplaceADefault(t *testing.T) {
 	}{
 		{cfg{Partitions: 6}, cfg{Partitions: 7}, true},
 		{cfg{Partitions: 6}, cfg{Partitions: 5}, false},
+		{cfg{Partitions: 6, KeyHistory: true}, cfg{Partitions: 7}, false},
 		{cfg{}, cfg{Compact: true}, true},
 		{cfg{}, cfg{CompactAndDelete: true}, true},
 		{cfg{Compact: true}, cfg{CompactAndDelete: true}, false},
@@ -83,7 +84,7 @@ func TestUnusedTopicTakesOnlySettingsThatReplaceADefault(t *testing.T) {
 		require.Equal(t, c.want, change.isSafeWhileUnused(stored, topics.Application), "%+v", c)
 		require.Equal(t, c.want && !isCount, change.isSafeWhileUnused(stored, topics.Cron), "%+v", c)
 		require.False(t, change.isSafeWhileUnused(stored, topics.Requeue), "%+v", c)
-		require.Equal(t, c.want && isCount, change.isSafeWhileUnused(cfg{Partitions: stored.Partitions}, topics.Application), "hidden settings: %+v", c)
+		require.Equal(t, c.want && isCount, change.isSafeWhileUnused(cfg{Partitions: stored.Partitions, KeyHistory: stored.KeyHistory}, topics.Application), "hidden settings: %+v", c)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -101,11 +102,26 @@ func Send(ctx context.Context, recs ...samsa.Record) error {
 func (c *outputCommitter) validateOutput(ctx context.Context, recs []samsa.Record) error {
 	for i := range recs {
 		recs[i].Partition = 0
-		if err := unexported.ValidateRecord(ctx, c.validator, &recs[i]); err != nil {
+		err := unexported.ValidateRecord(ctx, c.validator, &recs[i])
+		if errors.Is(err, partition.WrongPartition) {
+			err = c.validateInKeyPartition(ctx, recs[i])
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// validateInKeyPartition validates a record for a topic with KeyHistory, which rejects it in any
+// partition but the one that [assignPartitions] will choose.
+func (c *outputCommitter) validateInKeyPartition(ctx context.Context, rec samsa.Record) error {
+	topic, exists := unexported.Router(c.client).View.Topic(rec.Topic)
+	if !exists {
+		return fmt.Errorf("topic %q: %w", rec.Topic, samsa.ErrUnknownTopic)
+	}
+	rec.Partition, _ = topic.Config.KeyHash.Partition(rec.Key, len(topic.Partitions))
+	return unexported.ValidateRecord(ctx, c.validator, &rec)
 }
 
 // bufferedOutput lets a handler wait for the output of earlier calls.
