@@ -63,6 +63,10 @@ func (c *conn) addPartitions(ctx context.Context, topic *kmsg.CreatePartitionsRe
 	if int(topic.Count) <= oldCount {
 		return errcode.WithMessage(errcode.InvalidPartitions, fmt.Sprintf("topic %q has %d partitions; ask for more", topic.Topic, oldCount))
 	}
+	if t.Config.KeyHistory {
+		return errcode.WithMessage(errcode.InvalidPartitions, fmt.Sprintf(
+			"topic %q has KeyHistory, and more partitions would separate keys from their records; copy them to a new topic", topic.Topic))
+	}
 	wanted := t.Config
 	wanted.Partitions = int(topic.Count)
 	if err := wanted.Validate(); err != nil {

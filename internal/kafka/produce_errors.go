@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -63,7 +64,10 @@ func (l *Listener) reportRejection(ctx context.Context, w *partitionWrite, batch
 		if batchheader.ChecksumMatches(batch) {
 			resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.InvalidRecord, "the batch has a valid checksum, but its header or a record is malformed")
 		}
-	case partition.MissingKey, partition.InvalidTimestamp, partition.TimestampTooOld:
+	case partition.MissingKey, partition.WrongPartition, partition.InvalidTimestamp, partition.TimestampTooOld:
+		if code == partition.MissingKey && topic.KeyHistory {
+			resp.ErrorMessage = new(keyhistory.ErrMissingKey.Error())
+		}
 		l.listInvalidRecords(ctx, w, batch)
 	default:
 	}
@@ -76,8 +80,8 @@ func (l *Listener) reportRejection(ctx context.Context, w *partitionWrite, batch
 	}
 }
 
-// listInvalidRecords adds the records that lack a key or have a timestamp outside the topic's limits
-// to the response (KIP-467), so that the client can tell them from the others in their batch.
+// listInvalidRecords adds the records that violate the topic's rules for keys or timestamps to the
+// response (KIP-467), so that the client can tell them from the others in their batch.
 func (l *Listener) listInvalidRecords(ctx context.Context, w *partitionWrite, batch log.Batch) {
 	resp, topic := w.resp, w.topic.Config
 	earliest, latest := partition.TimestampLimitsOf(topic).Range(time.Now())
@@ -85,9 +89,15 @@ func (l *Listener) listInvalidRecords(ctx context.Context, w *partitionWrite, ba
 	outOfRange := fmt.Sprintf("the timestamp must be from %d to %d: see the topic's message.timestamp.before.max.ms and message.timestamp.after.max.ms", earliest, latest)
 	for rec, err := range l.decompressionBudget.Keys(ctx, batch) {
 		invalid := kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: int32(rec.Offset - batch.First())}
+		var keyErr error
+		if topic.KeyHistory {
+			keyErr = keyhistory.CheckKey(rec.Key, topic.KeyHash, partition.PartitionID(resp.Partition), topic.Partitions)
+		}
 		switch {
 		case err != nil:
 			return
+		case keyErr != nil:
+			invalid.ErrorMessage = new(keyErr.Error())
 		case topic.Compact && rec.Key == nil:
 			invalid.ErrorMessage = &missingKey
 		case rec.Timestamp != -1 && (rec.Timestamp < earliest || rec.Timestamp > latest):

@@ -128,6 +128,7 @@ var kafkaCodeBySamsaCode = map[partition.Code]int16{
 	partition.InvalidTimestamp:     InvalidTimestamp,
 	partition.TimestampTooOld:      InvalidTimestamp,
 	partition.MissingKey:           InvalidRecord,
+	partition.WrongPartition:       InvalidRecord,
 	partition.OutOfSequence:        OutOfOrderSequenceNumber,
 	partition.UnknownProducer:      UnknownProducerID,
 	partition.StaleProducer:        InvalidProducerEpoch,

@@ -101,7 +101,9 @@ func (cl Cluster) derive(base partition.TopicConfig, set overrides) (partition.T
 }
 
 func fixedFields(c partition.TopicConfig) partition.TopicConfig {
-	return partition.TopicConfig{Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, Durability: c.Durability, KeyHash: c.KeyHash}
+	return partition.TopicConfig{
+		Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, Durability: c.Durability, KeyHash: c.KeyHash, KeyHistory: c.KeyHistory,
+	}
 }
 
 // Effective replaces every zero field of c by the value that it stands for, so that two
@@ -127,6 +129,9 @@ func (cl Cluster) overridesOf(t partition.Topic) overrides {
 	}
 	implied := func() partition.TopicConfig {
 		c, _ := cl.derive(t.Config, set) // the values were validated when they were stored
+		// Kafka has no KeyHistory, so the unlimited retention that it implies counts as set. A program
+		// that copies the topic then passes it on.
+		c.KeyHistory = false
 		return cl.Effective(c)
 	}
 	c := implied()
