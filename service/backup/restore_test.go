@@ -36,6 +36,22 @@ func (f *fixture) positions(group string) (all []string) {
 	return all
 }
 
+func TestRestoreKeepsKeyHistory(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.create(samsa.TopicConfig{Name: "events"})
+		f.once()
+		require.NoError(f, f.client.AlterTopic(f.ctx, samsa.TopicConfig{Name: "events", KeyHistory: true}))
+		f.send("events", 0, "ann=opened", "ann=paid")
+		f.once()
+
+		g := f.newCluster(1)
+		g.restore(backup.RestoreConfig{})
+		require.True(f, g.config("events").KeyHistory)
+		require.Equal(f, f.config("events"), g.config("events"))
+		require.Equal(f, f.contents("events", 0), g.contents("events", 0))
+	})
+}
+
 func TestRestoreKeepsOffsetsIDsConfigsAndPositions(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.create(

@@ -16,7 +16,7 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// Point format, versions 1 to 3
+// Point format, versions 1 to 4
 //
 // A point is a header of HeaderSize bytes and a body, both in the encoding of package wire. In every
 // version, the header begins with the magic number and the version, and ends with the XXH64 of its
@@ -41,6 +41,9 @@ import (
 //
 //	ACLs             whether they are enforced, the XXH64 of the encoded acl.Policy, and that encoding
 //	                 as a blob, which is empty if the predecessor has the same
+//
+// Version 4 is written only for a point that has a topic with KeyHistory, which an earlier release would
+// restore without it. It may have unstable extents, and a flag says whether its body ends with ACLs.
 const (
 	HeaderSize = 192
 
@@ -48,6 +51,7 @@ const (
 	version         = 1
 	unstableVersion = 2
 	aclVersion      = 3
+	historyVersion  = 4
 	maxBodySize     = 1 << 30
 	maxPartitions   = 10_000
 	// MaxExtentSize bounds the memory that a reader allocates for one extent.
@@ -60,6 +64,7 @@ const (
 	flagGarbage
 	flagBlocked
 	flagExtends
+	flagACLs // only in version 4
 )
 
 // ErrNewerVersion means that a point is intact, but was written by a later release.
@@ -70,7 +75,7 @@ func (h Header) ObjectSize() int64 { return HeaderSize + h.bodySize }
 
 func (h *Header) encode(buf []byte) {
 	var flags uint8
-	for i, set := range []bool{h.Partial, h.Adoption, h.Garbage, h.Blocked, h.Extends} {
+	for i, set := range []bool{h.Partial, h.Adoption, h.Garbage, h.Blocked, h.Extends, h.hasKeyHistory && h.hasACLs} {
 		if set {
 			flags |= 1 << i
 		}
@@ -78,6 +83,8 @@ func (h *Header) encode(buf []byte) {
 	w := wire.NewWriter(nil)
 	w.Int32(magic)
 	switch {
+	case h.hasKeyHistory:
+		w.Int16(historyVersion)
 	case h.hasACLs:
 		w.Int16(aclVersion)
 	case h.unstable:
@@ -113,10 +120,13 @@ func DecodeHeader(number uint64, data []byte) (h Header, err error) {
 		return Header{}, errors.New("the checksum of its header is wrong")
 	}
 	v := r.Int16()
-	if h.unstable, h.hasACLs = v == unstableVersion, v == aclVersion; v < version || v > aclVersion {
+	if v < version || v > historyVersion {
 		return Header{}, ErrNewerVersion
 	}
 	flags := r.Uint8()
+	h.unstable = v == unstableVersion
+	h.hasKeyHistory = v == historyVersion
+	h.hasACLs = v == aclVersion || (h.hasKeyHistory && flags&flagACLs != 0)
 	h.Partial, h.Adoption, h.Garbage, h.Blocked = flags&flagPartial != 0, flags&flagAdoption != 0, flags&flagGarbage != 0, flags&flagBlocked != 0
 	h.Extends = flags&flagExtends != 0
 	h.Archive, h.Cluster = r.ID(), r.ID()
@@ -165,7 +175,8 @@ func (p *Point) Encode(previous *Point) ([]byte, error) {
 		p.ACLs.encode(w, previous.ACLs)
 	}
 
-	p.unstable = !p.hasACLs && slices.ContainsFunc(p.Topics, func(t Topic) bool {
+	p.hasKeyHistory = slices.ContainsFunc(p.Topics, func(t Topic) bool { return t.Config.KeyHistory })
+	p.unstable = !p.hasACLs && !p.hasKeyHistory && slices.ContainsFunc(p.Topics, func(t Topic) bool {
 		return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.stableExtents() < len(p.Extents) })
 	})
 	data := w.Bytes()

@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -116,6 +117,31 @@ func TestPointWithUnstableExtentMatchesGoldenFile(t *testing.T) {
 	require.Equal(t, point, got)
 }
 
+// An earlier release refuses version 4, instead of restoring the topic without its setting.
+func TestPointWithKeyHistoryHasVersion4(t *testing.T) {
+	for name, acls := range map[string]ACLs{
+		"testdata/key-history-v4":      {},
+		"testdata/key-history-acls-v4": ACLsOf(acl.New(acl.Change{AddSuperUsers: []string{"User:root"}})),
+	} {
+		point, _ := examplePoints()
+		point.Topics[0].Config.KeyHistory = true
+		point.ACLs = acls
+		data, err := point.Encode(nil)
+		require.NoError(t, err)
+		require.EqualValues(t, 4, data[5])
+		if *update {
+			require.NoError(t, os.WriteFile(name, data, 0o644))
+		}
+		golden, err := os.ReadFile(name)
+		require.NoError(t, err)
+		require.Equal(t, golden, data)
+
+		got, _, err := decode(point.Number, golden, nil)
+		require.NoError(t, err)
+		require.Equal(t, point, got)
+	}
+}
+
 func TestDecodeDetectsEveryFlippedByteAndTruncation(t *testing.T) {
 	full, _, _, data := encodeExamples(t)
 	for i := range data {
@@ -143,7 +169,7 @@ func TestDecodeRejectsMisplacedPoints(t *testing.T) {
 
 func TestDecodeHeaderReportsNewerVersion(t *testing.T) {
 	_, _, data, _ := encodeExamples(t)
-	data[5] = aclVersion + 1
+	data[5] = historyVersion + 1
 	binary.BigEndian.PutUint64(data[HeaderSize-8:], xxhash.Sum64(data[:HeaderSize-8]))
 	_, err := DecodeHeader(41, data)
 	require.ErrorIs(t, err, ErrNewerVersion)

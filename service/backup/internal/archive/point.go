@@ -46,7 +46,8 @@ type Header struct {
 	Checksum       uint64 // of the whole object
 	parentChecksum uint64 // the Checksum of the predecessor, unless the point is full
 	unstable       bool   // the point has version 2, for its unstable extents
-	hasACLs        bool   // the point has version 3
+	hasACLs        bool   // the body ends with ACLs
+	hasKeyHistory  bool   // the point has version 4
 	bodySize       int64
 	bodyChecksum   uint64
 }
