@@ -155,8 +155,10 @@ func (o *Outbox) Add(ctx context.Context, tx *sql.Tx, recs ...samsa.Record) erro
 
 // The errors that a retry cannot overcome, by their cause.
 var (
-	recordErrors = []error{samsa.ErrTooLarge, samsa.ErrMissingKey, samsa.ErrInvalidTimestamp, samsa.ErrUnknownPartition, samsa.ErrCorrupt}
-	topicErrors  = []error{samsa.ErrUnknownTopic, samsa.ErrInvalidTopic, samsa.ErrDenied}
+	recordErrors = []error{
+		samsa.ErrTooLarge, samsa.ErrMissingKey, partition.WrongPartition, samsa.ErrInvalidTimestamp, samsa.ErrUnknownPartition, samsa.ErrCorrupt,
+	}
+	topicErrors = []error{samsa.ErrUnknownTopic, samsa.ErrInvalidTopic, samsa.ErrDenied}
 )
 
 func matchesAny(err error, targets []error) bool {

@@ -169,6 +169,29 @@ func TestPanicOfPartitionerHoldsBackOnlyItsKey(t *testing.T) {
 	})
 }
 
+func TestRecordInWrongPartitionOfKeyHistoryHoldsBackOnlyItsKey(t *testing.T) {
+	inVirtualTime(t, samsatest.Config{Topics: []samsa.TopicConfig{{Name: "events", Partitions: 2, KeyHistory: true}}}, func(f *fixture) {
+		o, err := New(f.db, Config{Name: "shop", Client: f.client, Logger: f.outbox.cfg.Logger, Producer: samsa.ProducerConfig{Partitioner: samsa.Manual}})
+		require.NoError(f, err)
+		keyOf := make(map[samsa.PartitionID]string)
+		for key := 'a'; len(keyOf) < 2; key++ {
+			p, _ := samsa.XXHash64.Partition([]byte(string(key)), 2)
+			keyOf[p] = string(key)
+		}
+		misplaced, valid := "events "+keyOf[1]+" x", "events "+keyOf[0]+" a"
+		tx := f.begin(o)
+		require.ErrorIs(f, o.Add(f.ctx, tx, samsa.Record{Topic: "events"}), samsa.ErrMissingKey)
+		require.ErrorContains(f, o.Add(f.ctx, tx, records(misplaced)...), "use the default partitioner")
+		require.NoError(f, tx.Rollback())
+
+		f.add(misplaced, valid)
+		f.relay(o)
+		f.awaitBacklog(o, 1)
+		require.Equal(f, "a", f.values("events"))
+		require.Regexp(f, "holds_back=key.*KeyHistory", f.log.String())
+	})
+}
+
 func (f *fixture) takeovers() int { return strings.Count(f.log.String(), "relay is active") }
 
 func TestOneRelayWorksWhileOthersStandBy(t *testing.T) {
