@@ -43,6 +43,8 @@ func listTopics(f *flagSet) func(*invocation) error {
 				retention += ", compacted"
 			} else if t.Config.Compact {
 				retention = "compacted"
+			} else if t.Config.KeyHistory {
+				retention += ", key history"
 			}
 			return []any{t.Config.Name, len(t.Partitions), t.Config.Replicas, records, cli.FormatSize(t.Bytes), retention}
 		})

@@ -133,6 +133,9 @@ func formatTopicFlags(cfg samsa.TopicConfig) string {
 	if cfg.CompactAndDelete {
 		text += " -compact-and-delete"
 	}
+	if cfg.KeyHistory {
+		text += " -key-history"
+	}
 	if cfg.LogAppendTime {
 		text += " -log-append-time"
 	}
@@ -168,6 +171,9 @@ func writeSettingsTable(cfg samsa.TopicConfig, row func(...any)) {
 	row("min-isr", cfg.MinISR)
 	row("durability", cfg.Durability)
 	row("key-hash", cfg.KeyHash)
+	if cfg.KeyHistory {
+		row("key-history", true)
+	}
 	if !cfg.Compact || cfg.CompactAndDelete {
 		size := "no limit"
 		if cfg.RetentionBytes > 0 {
@@ -250,7 +256,9 @@ func defineCommonSettingFlags(f *flagSet, cfg *samsa.TopicConfig) (names []strin
 	}
 	f.BoolVar(&cfg.CompactAndDelete, "compact-and-delete", false, "compact, and also apply -retention and -retention-bytes")
 	f.BoolVar(&cfg.LogAppendTime, "log-append-time", false, "replace each record's timestamp with the time at which the leader appends it")
-	return append(names, "compact-and-delete", "log-append-time")
+	f.BoolVar(&cfg.KeyHistory, "key-history", false,
+		"index every record by its key, and by default keep it for ever; only before the first record, and it fixes the number of partitions")
+	return append(names, "compact-and-delete", "log-append-time", "key-history")
 }
 
 func formatReplicaDamage(p samsa.PartitionInfo) string {
@@ -285,7 +293,11 @@ func createTopic(f *flagSet) func(*invocation) error {
 		cfg.Name = c.args[0]
 		f.Visit(func(given *flag.Flag) {
 			if given.Value.String() == given.DefValue && (given.DefValue == "0" || given.DefValue == "0s") {
-				c.Warn("-%s=%s selects the default%s", given.Name, given.Value, zeroFlagValueHints[given.Name])
+				hint := zeroFlagValueHints[given.Name]
+				if cfg.KeyHistory && hint != "" {
+					hint = ", which is no limit with -key-history"
+				}
+				c.Warn("-%s=%s selects the default%s", given.Name, given.Value, hint)
 			}
 		})
 		c.keepOctalPartitionCount(f, &cfg.Partitions)
@@ -347,6 +359,9 @@ func alterTopic(f *flagSet) func(*invocation) error {
 		t, err := c.findTopic(c.args[0])
 		if err != nil {
 			return err
+		}
+		if cfg.KeyHistory && *total > len(t.Partitions()) {
+			return cli.UsageError("-key-history fixes the number of partitions; add them first, with a separate command")
 		}
 		warning := ""
 		if *total > len(t.Partitions()) {

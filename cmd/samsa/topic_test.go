@@ -97,6 +97,26 @@ func TestTopicCreateWarnsAboutZeroValues(t *testing.T) {
 	})
 }
 
+func TestKeyHistoryIsShownOnlyForTopicsThatHaveIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, v := startVirtualCluster(t, 1)
+		v.mustRun("topic create plain")
+		for _, command := range []string{"topic show plain", "topic show plain -json", "topic list", "topic list -json", "status -json"} {
+			require.NotContains(t, strings.ToLower(v.mustRun(command)+v.onTerminal().mustRun(command)), "history", command)
+		}
+		v.mustRun("topic create a -key-history")
+		shown, _, _ := strings.Cut(v.mustRun("topic show a"), "\n")
+		require.Contains(t, shown, " -key-history")
+		v.mustRun("topic alter a -yes" + strings.TrimPrefix(shown, "samsa topic create a"))
+		require.Regexp(t, `key-history +true\nretention +forever\n`, v.onTerminal().mustRun("topic show a"))
+		require.Contains(t, v.mustRun("topic show a -json"), "KeyHistory")
+		require.Contains(t, v.onTerminal().mustRun("topic list"), "forever, key history")
+
+		v.requireExit(1, "it has KeyHistory", "topic alter a -partitions 2 -yes")
+		v.requireExit(2, "add them first", "topic alter plain -key-history -partitions 2 -yes")
+	})
+}
+
 // The configuration sets every field, so the test fails for a new setting until it has a flag.
 func TestEveryTopicSettingIsCreatedAndShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -121,6 +141,9 @@ func TestEveryTopicSettingIsCreatedAndShown(t *testing.T) {
 		settings := reflect.ValueOf(want)
 		for i := 1; i < settings.NumField(); i++ {
 			name := settings.Type().Field(i).Name
+			if name == "KeyHistory" { // excludes Compact, so it has its own test
+				continue
+			}
 			require.False(t, settings.Field(i).IsZero(), name)
 			require.Contains(t, strings.ReplaceAll(table, "-", ""), "\n"+strings.ToLower(name)+" ")
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/jobs"
 )
@@ -155,7 +156,8 @@ func httpStatus(err error) int {
 		return http.StatusConflict
 	case errors.Is(err, samsa.ErrUnknownTopic), errors.Is(err, samsa.ErrUnknownPartition), errors.Is(err, samsa.ErrUnknownGroup), errors.Is(err, samsa.ErrUnknownMember), errors.Is(err, samsa.ErrOutOfRange), errors.Is(err, jobs.ErrNotCron):
 		return http.StatusNotFound
-	case errors.As(err, &invalid), errors.Is(err, samsa.ErrTooLarge), errors.Is(err, samsa.ErrMissingKey), errors.Is(err, samsa.ErrInvalidTopic), errors.Is(err, jobs.ErrInvalid):
+	case errors.As(err, &invalid), errors.Is(err, samsa.ErrTooLarge), errors.Is(err, samsa.ErrMissingKey), errors.Is(err, partition.WrongPartition),
+		errors.Is(err, samsa.ErrInvalidTopic), errors.Is(err, jobs.ErrInvalid):
 		return http.StatusBadRequest
 	}
 	return http.StatusServiceUnavailable
