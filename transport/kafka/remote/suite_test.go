@@ -125,6 +125,8 @@ func testTopicAdmin(ctx context.Context, t *testing.T, _ []string, client *samsa
 	require.ErrorContains(t, err, "Partitions is 2, not 3")
 	require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "a b"}), samsa.ErrInvalidTopic)
 	require.Contains(t, client.Topics(), "fares")
+	require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "events", KeyHistory: true}), samsa.ErrUnsupported)
+	require.ErrorContains(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: "fares", KeyHistory: true}), "Apache Kafka has no KeyHistory")
 
 	require.NoError(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: "fares", Retention: 2 * time.Hour, Compact: true}))
 	require.ErrorIs(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: "fares", MaxBatchBytes: 5000}), samsa.ErrInvalidTopic)
