@@ -34,6 +34,19 @@ func TestLatestReleaseInteroperatesWithThisOne(t *testing.T) {
 	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
 	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
 	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
+	t.Run("BlocksKeyHistory", p.testKeyHistory)
+}
+
+// The earlier controller would create the topic without the setting. Its clients ignore the setting.
+func (p releaseBinaries) testKeyHistory(t *testing.T) {
+	c := startMixedReleaseCluster(t, 1, []string{p.old})
+	cfg := samsa.TopicConfig{Name: "events", KeyHistory: true}
+	require.ErrorIs(t, c.client.CreateTopic(c.ctx, cfg), samsa.ErrUnsupported)
+	c.restart(1, p.new, c.shutDownBroker)
+	require.ErrorIs(t, c.client.CreateTopic(c.ctx, cfg), samsa.ErrUnsupported)
+	require.NoError(t, c.client.FinalizeUpgrade(c.ctx))
+	require.NoError(t, c.client.CreateTopic(c.ctx, cfg))
+	c.runApplication(p.old, p.new)
 }
 
 // A leader of the earlier release rejects shared requests, also after a rollback, and no send notices.
