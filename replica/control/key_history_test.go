@@ -64,3 +64,14 @@ func TestReplaceTopicConfigKeepsKeyHistoryAndItsDefaults(t *testing.T) {
 	want.SegmentAge = time.Hour
 	require.Equal(t, want, after.Config)
 }
+
+func TestFormerlyCompactedTopicRefusesKeyHistory(t *testing.T) {
+	k := newUpgradedCluster(t, partition.LevelOfKeyHistory)
+	k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: "a", Compact: true}, Topic: uuid(1)})
+	before, _ := k.table.Topic("a")
+	change := partition.ChangeTopic{Topic: before.ID, Expect: before.Config, Config: partition.TopicConfig{Name: "a"}}
+	require.Equal(t, partition.OK, k.sendRequest(partition.ReplaceTopicConfigRequest{Change: change}).(partition.ChangeResponse).Code)
+
+	resp := k.sendRequest(partition.AlterTopicRequest{Topic: before.ID, Config: partition.TopicConfig{KeyHistory: true}}).(partition.ChangeResponse)
+	require.Equal(t, partition.InvalidTopic, resp.Code)
+}

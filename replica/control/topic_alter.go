@@ -124,6 +124,9 @@ func (r *alterTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 	if reason != nil {
 		return r.reject(partition.InvalidTopic, "%s", errorText(reason))
 	}
+	if cfg.KeyHistory && topic.FormerlyCompacted { // its replicas may have an index of only the latest records
+		return r.reject(partition.InvalidTopic, "it was once compacted, so it cannot get KeyHistory; create another topic")
+	}
 	return r.reconfigureTopic(p, topic, cfg, topic.KafkaConfigs, cfg.Level())
 }
 

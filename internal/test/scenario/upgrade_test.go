@@ -41,13 +41,14 @@ import (
 // with samplePermissions. Version 18 is version-7-stopped plus the topic "ledger", which has a committed
 // transaction, an open one that its coordinator does not know, and then an ordinary record. Version 19 is
 // version-7-stopped plus the share group "mail", which a test of package internal/kafka continues. Version 21 is
-// version-7-stopped plus the state topic "totals", whose key index covers all but its last ten records.
+// version-7-stopped plus the state topic "totals", whose key index covers all but its last ten records. Version 24
+// is version-7-stopped plus the topic "accounts" with KeyHistory, whose index covers all but its last record.
 //
 // Every later release must open them. Each new format version adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
-	require.Len(t, files, 28)
+	require.Len(t, files, 30)
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -94,11 +95,27 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 					if strings.Contains(file, "version-21") {
 						requireStoredKeyIndex(ctx, t, broker.Client(), disk)
 					}
+					if strings.Contains(file, "version-24") {
+						requireStoredHistory(ctx, t, broker.Client(), disk)
+					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
 			})
 		})
 	}
+}
+
+// requireStoredHistory requires that the stored index is used, instead of being rebuilt.
+func requireStoredHistory(ctx context.Context, t *testing.T, client *samsa.Client, disk log.FS) {
+	var values []string
+	for rec, err := range client.Topic("accounts").History(ctx, []byte("ann"), 0) {
+		require.NoError(t, err)
+		values = append(values, string(rec.Value))
+	}
+	require.Equal(t, []string{"opened", "committed", "closed"}, values)
+	names, err := disk.ReadDir("samsa/accounts-0/keys")
+	require.NoError(t, err)
+	require.Contains(t, names, "00000000000000000000-00000000000000004101.keys")
 }
 
 func requireDataFromEarlierRelease(ctx context.Context, t *testing.T, client *samsa.Client) {

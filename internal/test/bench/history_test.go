@@ -1,0 +1,84 @@
+//go:build linux
+
+package bench
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+)
+
+var historyRecords = flag.Int("records", 100_000, "the number of records of BenchmarkHistory")
+
+// BenchmarkHistory reads one partition with KeyHistory on a disk. A tenth of its records has the key "long", and each
+// other key has 100. They have 100 bytes, in batches of 8 KiB. It reports:
+//
+//	heap-MB      the growth of the live heap through the writes, and after the whole history of "long" was read
+//	restart-MB   read from the disk until the first history has been read after a restart
+//	history-KB   read from the disk for a history of 100 records, whose batches have 800 KB
+//	history-ms   its duration
+//	long-ms      the duration of the history of "long"
+//
+// go test ./internal/test/bench -run - -bench History -benchtime 1x -records 10000000
+func BenchmarkHistory(b *testing.B) {
+	for b.Loop() {
+		measureHistory(b, *historyRecords)
+	}
+}
+
+func measureHistory(b *testing.B, records int) {
+	s := newStatefulService(b, 1)
+	defer s.remove()
+	s.start(1, false)
+	heap := liveHeapBytes()
+	s.writeHistories(records)
+	require.Equal(b, records/10, s.lengthOfHistory("long"))
+	b.ReportMetric(float64(liveHeapBytes()-heap)/1e6, "heap-MB")
+
+	require.NoError(b, s.stop(1))
+	before := s.bytesRead.Load()
+	s.start(1, false)
+	require.Equal(b, 100, s.lengthOfHistory("1"))
+	b.ReportMetric(float64(s.bytesRead.Load()-before)/1e6, "restart-MB")
+
+	before, began := s.bytesRead.Load()-s.cleanupBytesRead.Load(), time.Now()
+	require.Equal(b, 100, s.lengthOfHistory("501"))
+	b.ReportMetric(time.Since(began).Seconds()*1e3, "history-ms")
+	b.ReportMetric(float64(s.bytesRead.Load()-s.cleanupBytesRead.Load()-before)/1e3, "history-KB")
+
+	began = time.Now()
+	s.lengthOfHistory("long")
+	b.ReportMetric(time.Since(began).Seconds()*1e3, "long-ms")
+	require.NoError(b, s.stop(1))
+}
+
+func (s *statefulService) writeHistories(records int) {
+	ctx, client := s.b.Context(), s.instances[1].app.Client()
+	require.NoError(s.b, client.CreateTopic(ctx, samsa.TopicConfig{Name: "events", KeyHistory: true}))
+	producer, err := client.NewProducer(samsa.ProducerConfig{BatchBytes: 8 << 10})
+	require.NoError(s.b, err)
+	value := make([]byte, 100)
+	done := func(_ samsa.Record, err error) { assert.NoError(s.b, err) }
+	for i := range records {
+		key := []byte("long")
+		if i%10 != 0 {
+			key = fmt.Append(nil, i%(records/100))
+		}
+		producer.SendAsync(ctx, samsa.Record{Topic: "events", Key: key, Value: value}, done)
+	}
+	require.NoError(s.b, producer.Close())
+}
+
+func (s *statefulService) lengthOfHistory(key string) (n int) {
+	for _, err := range s.instances[1].app.Client().Topic("events").History(s.b.Context(), []byte(key), 0) {
+		require.NoError(s.b, err)
+		n++
+	}
+	return n
+}
