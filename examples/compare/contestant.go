@@ -70,6 +70,9 @@ type workload struct {
 
 	ShareWorkers int // if positive, this many clients of a share group accept a backlog (share.go)
 	MaxRecords   int // if positive, the strict limit of one fetch of theirs
+
+	Keys        int  // if positive, the topic is an event store with this many keys (history.go)
+	Conditional bool // each send requires that its key is unchanged since the previous one
 }
 
 // A workloadRun is one run of a workload on one system.
@@ -82,7 +85,7 @@ type workloadRun struct {
 	nextToRead            []int           // index of the next expected record, per partition
 	unreadRecords         atomic.Int64    // number of records still to be read
 	ackLatencies          []time.Duration // latency of each send, if the workload is synchronous
-	keyed                 *keyedRecords   // nil unless the workload has Senders, Workers or Transactors
+	keyed                 *keyedRecords   // nil unless the workload has Senders, Workers, Transactors or Keys
 }
 
 // distinctValues is the number of different record values in a run.

@@ -103,7 +103,7 @@ func (s *samsaClient) runHandlers(ctx context.Context, j *workloadRun, handler f
 // load uses a single stream, because NATS needs no partitions to share records among workers.
 func (n *natsClient) load(ctx context.Context, j *workloadRun) error {
 	name := streamName(j.topic, 0)
-	if err := n.createStream(ctx, name, j.Replicas); err != nil {
+	if err := n.createStream(ctx, j.streamConfig(name)); err != nil {
 		return err
 	}
 	publisher, err := jetstreamext.NewFastPublisher(n.js)

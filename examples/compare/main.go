@@ -2,7 +2,7 @@
 //
 //	cd examples/compare && go run .
 //
-// It has eight scenarios (scenarios.go). Samsa keeps its default settings in all but the last:
+// It has nine scenarios (scenarios.go). Samsa keeps its default settings in all but the last:
 //
 //   - senders: 128 goroutines that each wait for one record, with an fsync in every system
 //   - service: the same while a handler receives and acknowledges the records, also on a busy host
@@ -11,6 +11,7 @@
 //   - chain: three handlers in a row that pass each ride on exactly once, in one App and in three
 //   - transactions: producers that commit transactions over three partitions, with franz-go
 //   - share: the workers of a share group on batches of 16 KiB, with franz-go
+//   - history: an event store, with conditional sends per key and reads of one key's records
 //   - unsynced: one producer and one consumer, and no system waits for an fsync
 //
 // The systems under test are:
@@ -78,7 +79,7 @@ import (
 var (
 	rounds          = flag.Int("rounds", 3, "`number` of times that each contestant runs")
 	systemFilter    = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
-	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, service, tls, handlers, chain, transactions, share, unsynced (default: all)")
+	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, service, tls, handlers, chain, transactions, share, history, unsynced (default: all)")
 	runTime         = flag.Duration("duration", 2*time.Second, "approximate `time` for each row, except in the unsynced scenario")
 	jvmWarmUpTime   = flag.Duration("warmup", 2*time.Minute, "`time` for which Kafka is warmed up, except in the unsynced scenario")
 	partitionCounts = countList{1, 24, 100}

@@ -44,6 +44,11 @@ func TestShortFlagPrintsCompleteResultTables(t *testing.T) {
 		"| transactions per second | listener |":                   0,
 		"| 1 broker, 20 workers, whole batches |":                  0,
 		"| 3 brokers, 20 workers, 10 records at a time |":          1, // kfake
+		"| calls per second | Samsa | NATS | Samsa / best other |": 0,
+		"| fraction of the rate of plain sends | Samsa | NATS |":   0,
+		"| plain sends, 1 broker |":                                0,
+		"| conditional sends, 3 brokers |":                         0,
+		"| history of 100 records among 2,500, 3 brokers |":        0,
 		"| 16 producers, 3 records |":                              0,
 		"| 1 KiB, 12 partitions |":                                 2, // Kafka and the listener/Kafka ratio
 		"| 1 KiB, 12 partitions, one after the other: only read |": 2,

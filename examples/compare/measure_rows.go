@@ -71,6 +71,8 @@ func measureRow(ctx context.Context, c cluster, j *workloadRun) (r rowResult, er
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute+2**runTime) // A hung system must not block the others.
 	defer cancel()
 	switch {
+	case j.Keys > 0:
+		return measureEventStore(ctx, c.(historySystem), j)
 	case j.Service:
 		return measureService(ctx, c.(keyedSystem), j, brokerPIDs(c))
 	case j.Senders > 0:

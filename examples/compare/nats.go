@@ -128,17 +128,25 @@ func (n *natsClient) createTopic(ctx context.Context, j *workloadRun) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(8) // A replicated stream takes an election.
 	for p := range j.Partitions {
-		all.Go(func() error { return n.createStream(ctx, streamName(j.topic, p), j.Replicas) })
+		all.Go(func() error { return n.createStream(ctx, j.streamConfig(streamName(j.topic, p))) })
 	}
 	return all.Wait()
 }
 
-func (n *natsClient) createStream(ctx context.Context, name string, replicas int) error {
+// streamConfig returns the configuration of one of the run's streams.
+func (j *workloadRun) streamConfig(name string) jetstream.StreamConfig {
+	cfg := jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: j.Replicas, AllowBatchPublish: true}
+	if j.Keys > 0 {
+		cfg.Subjects = []string{name + ".*"}
+		cfg.AllowDirect = true
+	}
+	return cfg
+}
+
+func (n *natsClient) createStream(ctx context.Context, cfg jetstream.StreamConfig) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
-		_, err := n.js.CreateStream(attempt, jetstream.StreamConfig{
-			Name: name, Subjects: []string{name}, Replicas: replicas, AllowBatchPublish: true,
-		})
+		_, err := n.js.CreateStream(attempt, cfg)
 		cancel()
 		if err == nil {
 			return nil

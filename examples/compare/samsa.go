@@ -63,6 +63,7 @@ func (s *samsaClient) createTopic(ctx context.Context, j *workloadRun) error {
 	}
 	err := s.client.CreateTopic(ctx, samsa.TopicConfig{
 		Name: j.topic, Partitions: j.Partitions, Replicas: j.Replicas, Durability: s.durability,
+		KeyHistory: j.Keys > 0,
 	})
 	if err != nil {
 		return err

@@ -152,6 +152,24 @@ var scenarios = []scenario{
 		measure: measureRows, format: resultSet.formatScenario,
 	},
 	{
+		name: "history",
+		caption: "An event store with records of 200 B in 6 partitions. 128 senders of different keys each wait for the fsync of one record. " +
+			"One reader loads the histories of random keys, and its acknowledgement is the end of a history",
+		unit:  "call",
+		fsync: true,
+		systems: []systemSpec{
+			{"Samsa", 3, embedded + "; a topic with `KeyHistory`, `SendIfUnchanged` and `History`", "every replica has fsynced its record", 0, withNilError(newSamsa)},
+			{
+				"NATS", 3, embeddedNATS + "; a subject for each key, `Nats-Expected-Last-Subject-Sequence`, and a batched direct get, which a lagging replica may serve",
+				"the stream has fsynced its record; with 3 brokers, two have fsynced it in their Raft logs (`sync_interval: always`)", 0, withNilError(newNATS),
+			},
+		},
+		workloads: func() []workload {
+			return slices.Concat(historyWorkloads("1 broker", 1), historyWorkloads("3 brokers", 3))
+		},
+		measure: measureRows, format: resultSet.formatHistory,
+	},
+	{
 		name:      unsyncedScenario,
 		systems:   comparedSystems,
 		workloads: func() []workload { return workloads },
