@@ -103,8 +103,8 @@ func (n *natsEventStore) send(ctx context.Context, key int, value []byte) error 
 	return nil
 }
 
-// history uses a batched direct get. That is one request, and faster than an ordered consumer,
-// which the server must first create.
+// history uses a batched direct get. That is one request, and takes slightly less time than an
+// ordered consumer, which the server must first create.
 func (n *natsEventStore) history(ctx context.Context, key int) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		k := &n.keys[key]
