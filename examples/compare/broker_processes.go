@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -122,7 +123,18 @@ func (s *brokerProcesses) launchSelfAs(ctx context.Context, n int) error {
 		for _, port := range s.ports {
 			args = append(args, strconv.Itoa(port))
 		}
-		cmds = append(cmds, exec.Command(self, args...))
+		cmd := exec.Command(self, args...)
+		if _, err := cmd.StdinPipe(); err != nil { // cmd keeps the pipe open; see exitWithParent
+			return err
+		}
+		cmds = append(cmds, cmd)
 	}
 	return s.launch(ctx, cmds)
+}
+
+// exitWithParent ends a broker process once its standard input is closed, which happens however
+// its parent dies.
+func exitWithParent() {
+	_, _ = io.Copy(io.Discard, os.Stdin)
+	os.Exit(1)
 }

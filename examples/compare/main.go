@@ -94,7 +94,7 @@ var (
 	systemName   = flag.String("contestant", "", "run only the contestant with this `name`, and in one scenario (default: unsynced), and print its figures as JSON")
 	replicaCount = flag.Int("copies", 1, "with -contestant: the `number` of copies, 1 or 3")
 	classPath    = flag.String("classpath", "", "the class `path` of Kafka (default: as -kafka says)")
-	serveID      = flag.Int("serve", 0, "with -contestant: run only broker `number` N, at the ports that follow")
+	serveID      = flag.Int("serve", 0, "with -contestant: run only broker `number` N, at the ports that follow, until standard input is closed")
 	cpuProfile   = flag.String("cpuprofile", "", "with -contestant: write a profile to `file`, and those of its other processes to FILE.broker1 and so on")
 )
 

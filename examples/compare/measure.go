@@ -35,6 +35,7 @@ func runSingleSystem(ctx context.Context) (err error) {
 	out := json.NewEncoder(os.Stdout)
 	s := setup{dir: dir, replicas: *replicaCount, fsync: sc.fsync, tls: sc.tls}
 	if *serveID > 0 {
+		go exitWithParent()
 		s.dir = *baseDir
 		return serveBroker(ctx, s, *serveID, flag.Args())
 	}
