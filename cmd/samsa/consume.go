@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/gaps"
 )
 
 // consumeOptions selects the records that "consume" reads.
@@ -18,6 +19,7 @@ type consumeOptions struct {
 	last        int // 0 unless only the last records are read
 	follow      bool
 	uncommitted bool
+	keyIndex    *gaps.KeyIndex // nil unless an index can serve -key
 }
 
 func consumeRecords(f *flagSet) func(*invocation) error {
@@ -42,6 +44,9 @@ func consumeRecords(f *flagSet) func(*invocation) error {
 		}
 		if !r.wholeTopic {
 			r.partition = int(r.partitions[0].ID())
+		}
+		if !r.uncommitted {
+			r.keyIndex = gaps.OpenKeyIndex(c.interruptCtx, c.client, r.topic.Name(), p.keyFilter, keyIndexTimeout)
 		}
 		var records iter.Seq2[samsa.Record, error]
 		if r.last > 0 {
@@ -80,7 +85,7 @@ func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error],
 		if r.partition < 0 {
 			return nil, errNeedsPartition
 		}
-		return r.reader(samsa.PartitionID(r.partition)).Records(c.interruptCtx, off), nil
+		return r.followFromOffset(c, samsa.PartitionID(r.partition), off), nil
 	}
 	start, err := parseStartPosition(r.from)
 	if err != nil {
@@ -94,7 +99,7 @@ func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error],
 	if err != nil {
 		return nil, err
 	}
-	return consumer.Records(c.interruptCtx), nil
+	return r.followAfterIndex(c, consumer), nil
 }
 
 // reader returns the handle with which a partition of the topic is read.
@@ -167,7 +172,14 @@ func (r *consumeOptions) boundedRecords(c *invocation) (iter.Seq2[samsa.Record, 
 			if from[i] >= until[i] {
 				continue
 			}
-			for rec, err := range r.reader(p.ID()).Range(c.interruptCtx, from[i], until[i]) {
+			next, more := r.yieldFromIndex(c, p.ID(), from[i], until[i], yield)
+			if !more {
+				return
+			}
+			if next == until[i] {
+				continue
+			}
+			for rec, err := range r.reader(p.ID()).Range(c.interruptCtx, next, until[i]) {
 				if !yield(rec, err) {
 					return
 				}

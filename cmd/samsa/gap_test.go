@@ -39,7 +39,7 @@ func TestReadTailDoesNotScanThePartitionBehindAGap(t *testing.T) {
 		v.withInput(strings.Repeat("a\n", 1000)).mustRun("produce orders")
 		gaptest.Append(t, v.client, "orders")
 		visited := 0
-		tail, err := readTail(t.Context(), v.client.Topic("orders").Partition(0), 0, 1000+gaptest.Size, 2, func([]byte) bool {
+		tail, err := readTail(t.Context(), v.client.Topic("orders").Partition(0), nil, 0, 1000+gaptest.Size, 2, func([]byte) bool {
 			visited++
 			return true
 		})

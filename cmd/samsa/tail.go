@@ -41,7 +41,7 @@ func (r *consumeOptions) lastRecords(c *invocation, matches func(key []byte) boo
 	for batch := range slices.Chunk(parallel.Numbers[int](len(ends)), parallel.MaxRequests) { // bounds the memory
 		c.ShowProgress("partitions read: %d of %d", batch[0], len(ends))
 		tails, err := parallel.Map(c.interruptCtx, batch, func(ctx context.Context, i int) ([]samsa.Record, error) {
-			return readTail(ctx, r.reader(ends[i].Partition), max(lows[i].offset, highs[i].start), ends[i].Offset, r.last, matches)
+			return readTail(ctx, r.reader(ends[i].Partition), r.keyIndex, max(lows[i].offset, highs[i].start), ends[i].Offset, r.last, matches)
 		})
 		if err != nil {
 			return nil, err
@@ -63,8 +63,15 @@ func (r *consumeOptions) lastRecords(c *invocation, matches func(key []byte) boo
 }
 
 // readTail returns the last n matching records with offsets in [from, to), oldest first. n must be positive.
-func readTail(ctx context.Context, p *samsa.Partition, from, to samsa.Offset, n int, matches func(key []byte) bool) ([]samsa.Record, error) {
+func readTail(ctx context.Context, p *samsa.Partition, index *gaps.KeyIndex, from, to samsa.Offset, n int, matches func(key []byte) bool) ([]samsa.Record, error) {
 	var tail []samsa.Record
+	to, more := index.Backward(ctx, p.ID(), from, to, func(rec samsa.Record) bool {
+		tail = append(tail, rec)
+		return len(tail) < n
+	})
+	if !more {
+		to = from
+	}
 	for rec, err := range gaps.Backward(ctx, p, from, to) {
 		if err != nil {
 			return nil, err
