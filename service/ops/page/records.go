@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/gaps"
 	"github.com/samsalog/samsa/service/jobs"
 )
 
@@ -23,9 +24,10 @@ type query = url.Values
 // Limits of a record search.
 const (
 	searchTimeout          = 2 * time.Second
-	maxSearchResults       = 50      // records per page
-	maxDisplayedValueBytes = 4 << 10 // bytes of a value that are displayed
-	maxSearchPartitions    = 200     // partitions searched unless the visitor selects one
+	keyIndexTimeout        = searchTimeout / 4 // for one response, after which the search scans instead
+	maxSearchResults       = 50                // records per page
+	maxDisplayedValueBytes = 4 << 10           // bytes of a value that are displayed
+	maxSearchPartitions    = 200               // partitions searched unless the visitor selects one
 )
 
 // recordsPageData is the data of the "records" template: the search parameters and the results.
@@ -78,6 +80,9 @@ func (p *server) recordsView(ctx context.Context, q query) (view, error) {
 	defer cancel()
 	if s.ranges, err = r.initialSearchRanges(ctx, s.topic, parts, q.Get("at")); err != nil {
 		return r.errorView(err)
+	}
+	if r.Key != "" {
+		s.keyIndex = gaps.OpenKeyIndex(ctx, p.Client, r.Topic, s.key, keyIndexTimeout)
 	}
 	before := s.remainingOffsets()
 	found, err := s.run(ctx)

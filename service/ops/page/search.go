@@ -23,8 +23,9 @@ type offsetRange struct {
 // It reads the partitions round-robin, in chunks of increasing size.
 type recordSearch struct {
 	topic                   *samsa.Topic
-	key                     []byte // exact key to match; empty matches any
-	valueSubstring          []byte // substring of the value; empty matches any
+	key                     []byte         // exact key to match; empty matches any
+	keyIndex                *gaps.KeyIndex // of key; nil unless an index can serve it
+	valueSubstring          []byte         // substring of the value; empty matches any
 	oldestFirst             bool
 	limit                   int          // maximum number of results
 	initialChunkOffsets     samsa.Offset // number of offsets in the first chunk
@@ -46,8 +47,11 @@ const (
 // s.ranges holds the offsets that remain to be searched.
 func (s *recordSearch) run(ctx context.Context) ([]samsa.Record, error) {
 	s.matchesByRange = make([][]samsa.Record, len(s.ranges))
-	s.timedOutWithoutProgress = true
 	var total atomic.Int64
+	for i := range s.ranges {
+		total.Add(int64(s.searchKeyIndex(ctx, i)))
+	}
+	s.timedOutWithoutProgress = total.Load() == 0
 	for step := s.initialChunkOffsets; int(total.Load()) < s.limit; step = min(2*step, maxSearchChunkOffsets) {
 		var read atomic.Bool
 		err := parallel.Do(ctx, parallel.Numbers[int](len(s.ranges)), func(ctx context.Context, i int) error {
@@ -72,6 +76,24 @@ func (s *recordSearch) run(ctx context.Context) ([]samsa.Record, error) {
 		}
 	}
 	return s.mergeMatchesByTime(), nil //nolint:nilerr // a timeout yields partial results
+}
+
+// searchKeyIndex searches as much of range i as the index can serve, and returns the number of
+// matches. It looks for one match beyond the limit, at which the next page begins.
+func (s *recordSearch) searchKeyIndex(ctx context.Context, i int) int {
+	collect := func(rec samsa.Record) bool {
+		if s.matches(rec) {
+			s.matchesByRange[i] = append(s.matchesByRange[i], rec)
+		}
+		return len(s.matchesByRange[i]) <= s.limit
+	}
+	rng := &s.ranges[i]
+	if s.oldestFirst {
+		rng.low, _ = s.keyIndex.Forward(ctx, rng.partition, rng.low, rng.high, collect)
+	} else {
+		rng.high, _ = s.keyIndex.Backward(ctx, rng.partition, rng.low, rng.high, collect)
+	}
+	return len(s.matchesByRange[i])
 }
 
 // searchNextChunk reads the next size offsets of range i and returns the number of matches. If it
