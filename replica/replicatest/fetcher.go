@@ -220,7 +220,7 @@ func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchR
 	if r.Lane == replica.Incremental {
 		f.p.w.checker.counts.Cold++
 		if got.resp.DeferInSession {
-			f.p.w.checker.counts.deferring++
+			f.p.w.checker.counts.Deferring++
 		}
 	}
 	for i := range r.Asks {

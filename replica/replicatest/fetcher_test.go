@@ -10,5 +10,5 @@ func TestSimulatedFollowersKeepActivePartitionsInTheirSessions(t *testing.T) {
 	var sim simulator
 	r := sim.run(t, Options{Seed: firstLargeSeed})
 	require.NoError(t, r.Err)
-	require.Positive(t, r.Counts.deferring)
+	require.Positive(t, r.Counts.Deferring)
 }

@@ -374,7 +374,7 @@ func (c *Counts) add(o Counts) {
 	c.Settled += o.Settled
 	c.Deleted += o.Deleted
 	c.Cold += o.Cold
-	c.deferring += o.deferring
+	c.Deferring += o.Deferring
 	c.Compacted += o.Compacted
 	c.Anew += o.Anew
 	c.DisksRolledBack += o.DisksRolledBack

@@ -61,7 +61,7 @@ type Counts struct {
 	Settled   int // checks of a compacted key against the winner of a lossy election
 	Deleted   int // record deletions confirmed to an operator
 	Cold      int // responses to incremental fetches
-	deferring int // those among them with DeferInSession
+	Deferring int // those among them with DeferInSession
 	Compacted int // records removed by compaction
 	Anew      int // replicas discarded in order to be rebuilt
 
