@@ -27,6 +27,7 @@ var quiet = slog.New(slog.DiscardHandler)
 type site struct {
 	t       *testing.T
 	network *transport.Network
+	config  samsa.Config    // the part that all brokers share
 	brokers []*samsa.Broker // the one with ID n is at n-1
 
 	cutOff  atomic.Int32 // the broker whose zone is cut off, or 0
@@ -45,7 +46,17 @@ func addrOf(id samsa.BrokerID) transport.Addr { return transport.Addr(fmt.Sprint
 
 // newSite starts the brokers. If opaque is set, they cannot tell that they share a process, as over TCP.
 func newSite(t *testing.T, brokers int, opaque bool) *site {
-	s := &site{t: t, network: transport.NewNetwork()}
+	s := newStoppedSite(t, brokers, opaque)
+	for id := samsa.BrokerID(1); int(id) <= brokers; id++ {
+		s.open(id, s.config)
+	}
+	s.awaitReady()
+	return s
+}
+
+// newStoppedSite is like newSite, but the caller opens the brokers.
+func newStoppedSite(t *testing.T, brokers int, opaque bool) *site {
+	s := &site{t: t, network: transport.NewNetwork(), brokers: make([]*samsa.Broker, brokers)}
 	cfg := samsa.Config{Transport: s.network, Logger: quiet}
 	cfg.ReplicaLag = 300 * time.Millisecond // a successor then commits while its predecessor still has a lease
 	if opaque {
@@ -54,17 +65,23 @@ func newSite(t *testing.T, brokers int, opaque bool) *site {
 	for id := samsa.BrokerID(1); id <= voters; id++ {
 		cfg.Voters = append(cfg.Voters, samsa.Voter{ID: id, Addr: string(addrOf(id))})
 	}
-	for cfg.ID = 1; int(cfg.ID) <= brokers; cfg.ID++ {
-		cfg.Addr = string(addrOf(cfg.ID))
-		broker, err := samsa.Open(t.Context(), cfg)
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = broker.Close() })
-		s.brokers = append(s.brokers, broker)
-	}
-	for _, broker := range s.brokers {
-		require.NoError(t, broker.Ready(t.Context()))
-	}
+	s.config = cfg
 	return s
+}
+
+func (s *site) open(id samsa.BrokerID, cfg samsa.Config) {
+	cfg.ID = id
+	cfg.Addr = string(addrOf(id))
+	broker, err := samsa.Open(s.t.Context(), cfg)
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { _ = broker.Close() })
+	s.brokers[id-1] = broker
+}
+
+func (s *site) awaitReady() {
+	for _, broker := range s.brokers {
+		require.NoError(s.t, broker.Ready(s.t.Context()))
+	}
 }
 
 // dial returns a client that prefers the broker of its zone. Zone 0 reaches all brokers.
