@@ -19,7 +19,12 @@ const (
 	keyRound = 250 * time.Millisecond
 )
 
-var accountKeys = []string{"ann", "bob", "cat", "dan", "eve"}
+// Embedded clients write only the contended keys. So a deposed leader has no uncommitted records of
+// the others, for which it would wait.
+var (
+	contendedKeys = []string{"ann", "bob", "cat"}
+	accountKeys   = append([]string{"dan", "eve"}, contendedKeys...)
+)
 
 // A keyRecorder records the operations on all keys. It is safe for concurrent use.
 type keyRecorder struct {
@@ -27,6 +32,7 @@ type keyRecorder struct {
 	clock      int64      // logical, because many events share the same fake time
 	operations map[string][]keyOperation
 	ends       map[string]samsa.Offset // after the latest record of each key that any client has seen
+	outdated   map[string]samsa.Offset // the record that was the latest before that one
 	counts     map[string]int
 }
 
@@ -34,6 +40,7 @@ func newKeyRecorder() *keyRecorder {
 	return &keyRecorder{
 		operations: make(map[string][]keyOperation),
 		ends:       make(map[string]samsa.Offset),
+		outdated:   make(map[string]samsa.Offset),
 		counts:     make(map[string]int),
 	}
 }
@@ -60,7 +67,10 @@ func (r *keyRecorder) add(key string, op keyOperation, outcome keyOutcome) {
 	defer r.mu.Unlock()
 	r.operations[key] = append(r.operations[key], op)
 	for _, e := range op.events {
-		r.ends[key] = max(r.ends[key], e.offset+1)
+		if e.offset >= r.ends[key] {
+			r.outdated[key] = r.ends[key] - 1
+			r.ends[key] = e.offset + 1
+		}
 	}
 }
 
@@ -78,6 +88,13 @@ func (r *keyRecorder) latest(key string) samsa.Offset {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.ends[key] - 1
+}
+
+func (r *keyRecorder) outdatedOffset(key string) (_ samsa.Offset, exists bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	offset, exists := r.outdated[key]
+	return offset, exists
 }
 
 // readHistory records a call of History for the records after last, unless it fails.
@@ -100,6 +117,7 @@ type keyClient struct {
 	client   *samsa.Client
 	producer *samsa.Producer
 	slot     int // unique in the process
+	keys     []string
 	rng      *rand.Rand
 
 	unresolved map[string]keyOperation // for each key, a conditional send that must be repeated
@@ -134,9 +152,14 @@ func (c *keyClient) awaitRound() bool {
 	return sleep.For(c.ctx, time.Until(next)) && !c.stopping.Load()
 }
 
-func (c *keyClient) randomKey() string { return accountKeys[c.rng.IntN(len(accountKeys))] }
+func (c *keyClient) randomKey() string { return c.keys[c.rng.IntN(len(c.keys))] }
 
+// read calls History, or makes a conditional send that must conflict.
 func (c *keyClient) read(ctx context.Context, key string) {
+	if last, exists := c.recorder.outdatedOffset(key); exists && c.rng.IntN(4) == 0 {
+		c.sendIfUnchanged(ctx, key, c.newConditionalSend(last, fmt.Sprint("outdated", c.recorder.tick())))
+		return
+	}
 	last := max(c.recorder.latest(key)-samsa.Offset(c.rng.IntN(20)), -1)
 	if c.rng.IntN(20) == 0 {
 		last = -1

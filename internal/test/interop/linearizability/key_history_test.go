@@ -84,18 +84,21 @@ func (s *keySite) openOnDisk(id samsa.BrokerID) {
 	s.open(id, cfg)
 }
 
-// startProcess starts two writers and a reader, and a third writer if pads is set.
-func (s *keySite) startProcess(client *samsa.Client, pads bool) (kill context.CancelFunc) {
+// startProcess starts two writers of the given keys and a reader, and also pads if that is set.
+func (s *keySite) startProcess(client *samsa.Client, keys []string, pads bool) (kill context.CancelFunc) {
 	ctx, kill := context.WithCancel(s.t.Context())
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(s.t, err)
-	steps := []func(*keyClient, context.Context, string){(*keyClient).write, (*keyClient).write, (*keyClient).read}
+	steps := []func(*keyClient, context.Context, string){(*keyClient).read, (*keyClient).write, (*keyClient).write}
 	if pads {
 		steps = append(steps, (*keyClient).pad)
 	}
 	var process sync.WaitGroup
 	for slot, step := range steps {
-		c := &keyClient{keySite: s, ctx: ctx, client: client, producer: producer, slot: slot}
+		c := &keyClient{keySite: s, ctx: ctx, client: client, producer: producer, slot: slot, keys: keys}
+		if slot == 0 {
+			c.keys = accountKeys
+		}
 		c.rng = rand.New(rand.NewPCG(s.rng.Uint64(), 0))
 		c.unresolved = make(map[string]keyOperation)
 		process.Go(func() {
@@ -107,6 +110,12 @@ func (s *keySite) startProcess(client *samsa.Client, pads bool) (kill context.Ca
 		_ = producer.Close() // the failures of its records are recorded
 	})
 	return kill
+}
+
+func (s *keySite) startEmbedded(brokers []samsa.BrokerID) {
+	for _, id := range brokers {
+		s.killEmbedded[id-1] = s.startProcess(s.client(id), contendedKeys, false)
+	}
 }
 
 // dialLossy returns a client that reaches all brokers, but whose writes are sometimes disturbed.
@@ -188,9 +197,7 @@ func (s *keySite) crash(victims ...samsa.BrokerID) {
 		s.openOnDisk(id)
 	}
 	s.awaitReady()
-	for _, id := range victims {
-		s.killEmbedded[id-1] = s.startProcess(s.client(id), false)
-	}
+	s.startEmbedded(victims)
 }
 
 func (s *keySite) removeIndexes(disk *logtest.Disk) {
@@ -267,11 +274,9 @@ func recordKeyHistories(t *testing.T, seed uint64, recorder *keyRecorder) map[st
 	s := newKeySite(t, seed, recorder)
 	defer s.running.Wait()
 	defer s.stopping.Store(true)
-	s.startProcess(s.dialLossy(), true)
-	s.startProcess(s.dialLossy(), false)
-	for _, id := range allBrokers {
-		s.killEmbedded[id-1] = s.startProcess(s.client(id), false)
-	}
+	s.startProcess(s.dialLossy(), accountKeys, true)
+	s.startProcess(s.dialLossy(), accountKeys, false)
+	s.startEmbedded(allBrokers)
 	s.injectFaults()
 	time.Sleep(2 * time.Second)
 	s.stopping.Store(true)
@@ -294,7 +299,7 @@ func recordKeyHistories(t *testing.T, seed uint64, recorder *keyRecorder) map[st
 // transactions (rules H2 to H6 of package keyhistory). A seed fixes the faults and each client's
 // choices, but not the order of goroutines.
 func TestKeyHistoriesAreLinearizable(t *testing.T) {
-	sample.Seeds(t, 1, max(sample.Of(60), 3), func(t *testing.T, seed uint64) {
+	sample.Seeds(t, 1, sample.Of(100), func(t *testing.T, seed uint64) {
 		recorder := newKeyRecorder()
 		var scanned map[string][]event
 		synctest.Test(t, func(t *testing.T) { scanned = recordKeyHistories(t, seed, recorder) })

@@ -17,7 +17,20 @@ func replace(file, old, replacement string) []overlay.Edit {
 
 var unconfirmedCoordinator = replace("internal/broker/confirmed_read.go", "awaitConfirmation() != partition.OK", "false && @")
 
-const undecidedFile = "replica/node/transaction_undecided.go"
+const (
+	undecidedFile  = "replica/node/transaction_undecided.go"
+	cursorFile     = "replica/internal/keyindex/history_cursor.go"
+	keyHistoryFile = "replica/node/key_history.go"
+	keyAppendFile  = "replica/node/produce_if_key.go"
+	trackingFile   = "replica/node/key_tracking.go"
+	conditionFile  = "internal/keyhistory/condition.go"
+)
+
+// keyMistake returns a bug that makes the history of a key non-linearizable.
+func keyMistake(name string, seed uint64, edits ...[]overlay.Edit) overlay.Bug {
+	const flags = "-test.run=^TestKeyHistoriesAreLinearizable$"
+	return overlay.Bug{Name: name, Rules: "linearizability", Seed: seed, Flags: flags, Edits: slices.Concat(edits...)}
+}
 
 var mistakeSuite = overlay.Suite{Search: "-test.run=^TestLatestReadsAreLinearizable$", Seeds: 60, Bugs: []overlay.Bug{
 	{Name: "a lookup by key is not confirmed", Rules: registerGet, Seed: 1,
@@ -40,7 +53,7 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestLatestReadsAreLineariza
 		Edits: replace("replica/node/controller_requests.go", "req.Broker != d.self ||", "true ||")},
 	{Name: "T19: an open transaction counts as undecided", Rules: registerGetAfterKills + " " + registerSyncAfterKills, Seed: 5,
 		Test:  "TestReadWaitsForTheMarkerOfACommit",
-		Edits: replace(undecidedFile, "c.node.mayBeCommitting(ctx, open[i])", "false && @")},
+		Edits: replace(undecidedFile, "n.mayBeCommitting(ctx, open[i])", "false && @")},
 	{Name: "T19: records behind an open transaction are ignored", Rules: registerGetAfterKills + " " + registerSyncAfterKills, Seed: 1,
 		Test:  "TestReadWaitsForARecordBehindAnOpenTransaction",
 		Edits: replace(undecidedFile, "!isOpen && !isHidden(l, b)", "false && @")},
@@ -56,6 +69,50 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestLatestReadsAreLineariza
 		Edits: replace(undecidedFile, "earlier := c.started.Load()", "earlier := int64(0)")},
 	{Name: "T19: a failed request counts as a response", Test: "TestReadWaitsIfTheCoordinatorRunsAnEarlierRelease",
 		Edits: replace(undecidedFile, "err != nil || resp.Code != partition.OK || resp.Committing", "err == nil && resp.Committing")},
+
+	keyMistake("H2: aborted records are visible", 1,
+		replace(cursorFile, "visible.Count() == 0", "false")),
+	keyMistake("H2: an open transaction counts as committed", 1,
+		replace(cursorFile, "return keyhistory.Undecided", "return keyhistory.Committed")),
+	keyMistake("H2: a run has only the latest record of each key", 1,
+		replace("replica/internal/keyindex/history_search.go", "range s.locations[e.hash]", "@[:0]")),
+	keyMistake("H2: a damaged run is used", 1,
+		replace("replica/internal/keyindex/run_reader.go", "number != r.verified &&", "false &&")),
+	{Name: "H2: a history uses a verdict whose marker is not committed", Test: "TestHistoryDistrustsAnAbortOfADeposedLeader",
+		Edits: replace(cursorFile, "c.isProvisional || !isStable", "false && !isStable")},
+	keyMistake("H3: the leader is not confirmed", 1,
+		replace(keyHistoryFile, "code := awaitConfirmation(); code != partition.OK", "@ && false")),
+	keyMistake("H3: a new leader does not wait for its first offset", 1,
+		replace(keyHistoryFile, "r.awaitCommit(ctx, role, role.Begin)", "r.awaitCommit(ctx, role, 0)")),
+	keyMistake("H3: a history ends before a commit whose marker is missing", 1,
+		replace(undecidedFile, "mayHaveCommitted[i] ||", "false && @")),
+	keyMistake("H3: a history ends before a record behind an open transaction", 1,
+		replace("replica/internal/keyindex/history_read.go", "t, _ := c.index.cfg.Log.TransactionOf(b.ProducerID())",
+			"if presence == keyhistory.Committed { c.skipTo(b.Next()); return nil }; @")),
+	keyMistake("H4: a send ignores an undecided record", 1,
+		replace(conditionFile, "s.Last == Undecided || s.Next == Undecided", "s.Last == Undecided")),
+	keyMistake("H4: an undecided record is a conflict", 1,
+		replace(conditionFile, "return partition.AppendUndecided, false", "return partition.AppendLost, false")),
+	keyMistake("H4: last need not be a record of the key", 1,
+		replace(conditionFile, "s.Last == Absent && last >= s.Start", "false")),
+	keyMistake("H4: a deposed leader reports that last is out of range", 1,
+		replace("internal/cluster/produce_if.go", "resp.Outcome == partition.AppendAhead &&", "!req.PerKey && @")),
+	keyMistake("H5: a call does not recognize its own write", 1,
+		replace(conditionFile, "s.Next == Committed && isSameCall(s.NextHeader, sent)", "false")),
+	keyMistake("H5: the identity ignores the sequence", 1,
+		replace(conditionFile, " && a.BaseSequence() == b.BaseSequence()", "")),
+	keyMistake("H5: the identity ignores the producer", 1,
+		replace(conditionFile, "a.ProducerID() == b.ProducerID() && ", "")),
+	keyMistake("H5: a repeated call gets a new identity", 1,
+		replace("partition/produce/send_if_unchanged.go", "send.batchID.ID == 0", "true")),
+	keyMistake("H6: the append does not check the claim", 1,
+		replace(trackingFile, "t.End(c.key) > c.from", "false")),
+	keyMistake("H6: the tracker ignores plain sends", 1,
+		replace(trackingFile, "code := r.Copy.Produce(", "if o.keyClaim == nil && !o.Batch.Transactional() { o.keys = nil }; @")),
+	keyMistake("H6: the tracker ignores transactions", 1,
+		replace(trackingFile, "code := r.Copy.Produce(", "if o.Batch.Transactional() { o.keys = nil }; @")),
+	keyMistake("H6: the tracker ignores the records that a leader inherits", 1,
+		replace(trackingFile, "next.Skip(role.Begin)", "next.Add(nil, role.Begin)")),
 }}
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }
