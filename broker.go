@@ -242,6 +242,7 @@ func openBroker(ctx context.Context, cfg Config) (*Broker, error) {
 	b.client.router.Clock, b.client.router.MaxTransactionTimeout = clock, cfg.MaxTransactionTimeout
 	b.client.router.LocalBroker, b.client.router.AppendLocally = cfg.ID, b.replicaNode.Produce
 	b.client.router.StartAppendLocally = b.replicaNode.StartProduce
+	b.client.router.AppendLocallyIf = b.replicaNode.ProduceIf
 	b.client.router.BufferLocally = b.replicaNode
 	b.client.router.CompactLocally = b.replicaNode.CompactNow
 	b.client.owningBroker = group.Home{Broker: cfg.ID, Directory: b.replicaNode.Directory(), Incarnation: b.replicaNode.Incarnation()}

@@ -45,6 +45,9 @@ func (r *Router) ResolveWritable(ctx context.Context, topic, topicID string, p p
 
 // ProduceIf implements [produce.ConditionalCluster].
 func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) (resp partition.ProduceIfResponse, err error) {
+	if err := r.awaitWriteHolds(ctx); err != nil { // the producer may have found the topic in the cache
+		return resp, fmt.Errorf("%w: %w", produce.ErrNotSent, err)
+	}
 	st, err := r.awaitLeader(ctx, req.ID)
 	if errors.Is(err, partition.UnknownTopic) {
 		resp.Code = partition.TopicDeleted
@@ -54,12 +57,7 @@ func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, 
 		return resp, fmt.Errorf("no leader: %w: %w", produce.ErrNotSent, err)
 	}
 	req.Epoch = st.Epoch
-	f := protocol.ProduceIf.RequestFrame(req)
-	f.Data = [][]byte{batch}
-	f, err = r.callLeaderWithBatch(ctx, req.ID, st, f)
-	if err == nil {
-		resp, err = protocol.ProduceIf.DecodeResponse(f.Head)
-	}
+	resp, err = r.sendConditionalBatch(ctx, st, req, batch)
 	switch {
 	case errors.Is(err, transport.ErrUnknownKind):
 		resp.Code = partition.Unsupported
@@ -69,8 +67,6 @@ func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, 
 		return resp, fmt.Errorf("%w: %w", produce.ErrNotSent, err)
 	case err != nil:
 		return resp, err
-	case resp.Code == partition.Denied:
-		return resp, protocol.Denial(f.Data)
 	}
 	r.awaitLeaderEpoch(ctx, req.ID, resp.Code, resp.Epoch)
 	// A deposed leader lacks the records of its successor, which may end at the expected offset.
@@ -79,6 +75,26 @@ func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, 
 		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: partition.NotLeader}}, nil
 	}
 	return resp, nil
+}
+
+// sendConditionalBatch is like [Router.sendBatch].
+func (r *Router) sendConditionalBatch(ctx context.Context, st partition.State, req partition.ProduceIfRequest, batch log.Batch) (resp partition.ProduceIfResponse, err error) {
+	if r.AppendLocallyIf != nil && st.Leader == r.LocalBroker {
+		err = r.trackCall(ctx, st.Leader, r.sameLeaderEpoch(req.ID, st), func(ctx context.Context, _ partition.Broker) error {
+			resp = r.AppendLocallyIf(ctx, req, batch)
+			return nil
+		})
+		return resp, err
+	}
+	f := protocol.ProduceIf.RequestFrame(req)
+	f.Data = [][]byte{batch}
+	if f, err = r.callLeaderWithBatch(ctx, req.ID, st, f); err != nil {
+		return resp, err
+	}
+	if resp, err = protocol.ProduceIf.DecodeResponse(f.Head); err != nil || resp.Code != partition.Denied {
+		return resp, err
+	}
+	return resp, protocol.Denial(f.Data)
 }
 
 // confirmWithController reports whether cond holds once the view is up to date.

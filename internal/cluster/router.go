@@ -49,6 +49,8 @@ type Router struct {
 	// StartAppendLocally is the two-step form of AppendLocally, and may be nil. See
 	// [Router.StartProduce].
 	StartAppendLocally func(context.Context, partition.ProduceRequest, log.Batch) (_ partition.ProduceResponse, wait func(context.Context) partition.Code)
+	// AppendLocallyIf is the conditional form of AppendLocally, and may be nil.
+	AppendLocallyIf func(context.Context, partition.ProduceIfRequest, log.Batch) partition.ProduceIfResponse
 	// BufferLocally is the form of AppendLocally that never waits, and may be nil.
 	BufferLocally optional.BufferedAppender
 	// CompactLocally compacts that broker's replica of a partition at once, for package samsatest.

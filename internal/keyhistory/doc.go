@@ -12,7 +12,8 @@
 //	   time. It ends before an undecided record of its key if only undecided ones follow, and none of them had
 //	   committed (rule T19 of package txn). Otherwise it waits.
 //	H4 A conditional send is decided by the key's record at last, and its first one after last. Both are committed,
-//	   so even a deposed leader reports a true conflict.
+//	   so even a deposed leader reports a true conflict. Such a leader may lack the record at last, so the client
+//	   confirms the leader before it believes that.
 //	H5 If that first record starts a batch with the producer ID and sequence of the request, it is the call's own. No
 //	   other call has both. The producer's sequences are not checked, so calls do not depend on each other.
 //	H6 The leader appends only if the lookup has covered all records of the key. It tracks the keys of its uncommitted

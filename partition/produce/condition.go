@@ -22,7 +22,7 @@ type condition struct {
 	inDoubt     bool // an attempt may have stored the batch, or may still do so
 
 	perKey   bool
-	contexts attemptContextCache // used instead of the queue's if perKey is set
+	contexts *attemptContextCache // used instead of the queue's if perKey is set
 }
 
 // classify updates c with the result of an attempt. Unless the batch is stored, it also returns the

@@ -50,8 +50,9 @@ type partitionQueue struct {
 	lastConditionalID window.BatchID  // the ID of the latest batch from SendIf
 	unresolvedSends   unresolvedSends // has its own lock
 
-	nextKeyCallID      window.BatchID  // the ID for the next batch from SendIfUnchanged; zero before the first
-	keyCalls           int             // the number of such calls that are delivering their batch
+	nextKeyCallID      window.BatchID // the ID for the next batch from SendIfUnchanged; zero before the first
+	keyCalls           int            // the number of such calls that are delivering their batch
+	idleKeyContexts    []*attemptContextCache
 	unresolvedKeySends unresolvedSends // has its own lock
 
 	attemptContexts  attemptContextCache // for the sender's attempts and backoffs
@@ -331,6 +332,9 @@ func (q *partitionQueue) closeContexts() {
 	q.attemptContexts.close()
 	for _, s := range q.reusableAttempts {
 		s.contextCache.close()
+	}
+	for _, contexts := range q.idleKeyContexts {
+		contexts.close()
 	}
 }
 

@@ -16,6 +16,9 @@ import (
 // Each call of SendIfUnchanged delivers its own batch, beside the partition's sender. It takes no place in the queue
 // and no part of the buffer, so a call that waits for its key delays nobody. Package keyhistory has the rules.
 
+// maxIdleKeyContexts limits the contexts that a partition keeps for later calls.
+const maxIdleKeyContexts = 128
+
 var errKeyUndecided = errors.New("an open transaction has written the key")
 
 // A keyConflictError reports that a key has a later record than the caller has seen.
@@ -59,15 +62,19 @@ func (p *Producer) queueForKey(ctx context.Context, recs []Record) (*partitionQu
 			return nil, fmt.Errorf("record %d has another topic or key than the first: use a transaction for several keys", i)
 		}
 	}
-	q, err := p.resolveQueue(ctx, recs[0].Topic, "", 0)
-	if err != nil {
-		return nil, err
+	t := p.currentTopic(recs[0].Topic)
+	if t == nil || !t.hasKeyHistory.Load() {
+		q, err := p.resolveQueue(ctx, recs[0].Topic, "", 0)
+		if err != nil {
+			return nil, err
+		}
+		t = q.topic
 	}
-	if !q.topic.hasKeyHistory.Load() {
+	if !t.hasKeyHistory.Load() {
 		return nil, keyhistory.ErrNoHistory
 	}
-	queues := *q.topic.queues.Load()
-	home, _ := q.topic.keyHash.Partition(recs[0].Key, len(queues))
+	queues := *t.queues.Load()
+	home, _ := t.keyHash.Partition(recs[0].Key, len(queues))
 	return queues[home], nil
 }
 
@@ -75,18 +82,18 @@ func (p *Producer) queueForKey(ctx context.Context, recs []Record) (*partitionQu
 func (q *partitionQueue) deliverKeyBatch(ctx context.Context, send *conditionalSend, inDoubt bool, recs []Record) (RecordMetadata, *Error) {
 	p := q.producer
 	size, err := p.validateAll(ctx, q, recs)
+	var contexts *attemptContextCache
 	if err == nil {
-		err = q.beginKeyCall(send, len(recs))
+		contexts, err = q.beginKeyCall(send, len(recs))
 	}
 	if err != nil {
 		q.topic.counts.failed.Add(int64(len(recs)))
 		return RecordMetadata{}, &Error{Topic: q.topic.name, Partition: q.id.Partition, Unknown: inDoubt, Err: err}
 	}
-	defer q.endKeyCall()
+	defer q.endKeyCall(contexts)
 
 	b := p.newBatch(0, batchSizeHint{})
-	b.condition = &condition{expectedEnd: send.expectedEnd, batchID: send.batchID, inDoubt: inDoubt, perKey: true}
-	b.condition.contexts.parent = p.ctx
+	b.condition = &condition{expectedEnd: send.expectedEnd, batchID: send.batchID, inDoubt: inDoubt, perKey: true, contexts: contexts}
 	for i := range recs {
 		b.append(&recs[i])
 	}
@@ -95,7 +102,6 @@ func (q *partitionQueue) deliverKeyBatch(ctx context.Context, send *conditionalS
 	b.addEntry(callbackEntry{receiver, recs[0].Timestamp, b.contextIndex(ctx), int32(len(recs))}, size)
 
 	out := q.sendWithRetries(b)
-	b.condition.contexts.close()
 	q.countResults(p.clock.now(), b, out)
 	if out.err == nil {
 		p.memoryBudget.markAvailable(&q.account)
@@ -106,15 +112,16 @@ func (q *partitionQueue) deliverKeyBatch(ctx context.Context, send *conditionalS
 	return result.meta, failure
 }
 
-// beginKeyCall counts a call with n records, and sets send.batchID if that is zero (rule H5).
-func (q *partitionQueue) beginKeyCall(send *conditionalSend, n int) error {
+// beginKeyCall counts a call with n records, and sets send.batchID if that is zero (rule H5). It returns the
+// contexts for the call's attempts.
+func (q *partitionQueue) beginKeyCall(send *conditionalSend, n int) (*attemptContextCache, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.producer.closed.Load() {
-		return ErrClosed
+		return nil, ErrClosed
 	}
 	if q.topicDeleted {
-		return partition.TopicDeleted
+		return nil, partition.TopicDeleted
 	}
 	if send.batchID.ID == 0 {
 		if next := q.nextKeyCallID; next.ID == 0 || next.After(n).First < next.First { // the sequence would repeat
@@ -125,12 +132,22 @@ func (q *partitionQueue) beginKeyCall(send *conditionalSend, n int) error {
 	}
 	q.keyCalls++
 	q.producer.keyCalls.Add(1)
-	return nil
+	if last := len(q.idleKeyContexts) - 1; last >= 0 {
+		contexts := q.idleKeyContexts[last]
+		q.idleKeyContexts = q.idleKeyContexts[:last]
+		return contexts, nil
+	}
+	return &attemptContextCache{parent: q.producer.ctx}, nil
 }
 
-func (q *partitionQueue) endKeyCall() {
+func (q *partitionQueue) endKeyCall(contexts *attemptContextCache) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if len(q.idleKeyContexts) < maxIdleKeyContexts {
+		q.idleKeyContexts = append(q.idleKeyContexts, contexts)
+	} else {
+		contexts.close()
+	}
 	q.keyCalls--
 	q.producer.keyCalls.Done()
 }

@@ -47,7 +47,7 @@ func (r *Replica) findOriginal(ctx context.Context, role *local.Role, batch log.
 	var original local.Original
 	var code partition.Code
 	clone := slices.Clone(batch)
-	err := r.readOnWorker(ctx, func() error {
+	err := r.readOnWorker(ctx, nil, func() error {
 		original, code = r.FindOriginal(role, clone, expected)
 		return nil
 	})
@@ -58,7 +58,8 @@ func (r *Replica) findOriginal(ctx context.Context, role *local.Role, batch log.
 }
 
 // readOnWorker calls read, which may wait for the disk, but returns as soon as ctx ends. read may then still be running.
-func (r *Replica) readOnWorker(ctx context.Context, read func() error) error {
+// It is skipped if isUnneeded, which may be nil, returns true once the earlier reads have ended.
+func (r *Replica) readOnWorker(ctx context.Context, isUnneeded func() bool, read func() error) error {
 	if r.env.flushEveryAppend {
 		return read()
 	}
@@ -66,6 +67,10 @@ func (r *Replica) readOnWorker(ctx context.Context, read func() error) error {
 	case r.lookupLock <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+	if isUnneeded != nil && isUnneeded() {
+		<-r.lookupLock
+		return nil
 	}
 	done := make(chan error, 1)
 	r.env.workers.Go(func() {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -19,18 +20,15 @@ type keyAppend struct {
 	role    *local.Role
 	tracker *roleKeyTracker
 
-	req   *partition.ProduceIfRequest
-	batch log.Batch
-	key   []byte // it does not alias the batch, because a lookup may outlast the request
+	req      *partition.ProduceIfRequest
+	batch    log.Batch
+	key      []byte    // it does not alias the batch, because a lookup may outlast the request
+	deadline time.Time // of the waits for commits
 }
 
 func (n *Node) produceIfKeyUnchanged(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) partition.ProduceIfResponse {
-	if req.TimeoutMs > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(req.TimeoutMs)*time.Millisecond)
-		defer cancel()
-	}
 	a := keyAppend{node: n, req: &req, batch: batch}
+	a.deadline = time.Now().Add(cmp.Or(time.Duration(req.TimeoutMs)*time.Millisecond, maxLookupWait))
 	if code := a.validate(ctx); code != partition.OK {
 		return a.failure(code)
 	}
@@ -80,10 +78,10 @@ func (a *keyAppend) attempt(ctx context.Context, id keyhistory.KeyID) partition.
 	if last < r.Log.End() { // a writer with AcksLeader knows an offset before it is committed
 		needed = max(needed, last+1)
 	}
-	if code := r.awaitCommit(ctx, a.role, needed); code != partition.OK {
+	if code := a.awaitCommit(ctx, needed); code != partition.OK {
 		return a.failure(code)
 	}
-	state, code := a.inspect(ctx, last)
+	state, code := a.inspect(ctx, last, needed)
 	if code != partition.OK {
 		return a.failure(code)
 	}
@@ -101,13 +99,30 @@ func (a *keyAppend) attempt(ctx context.Context, id keyhistory.KeyID) partition.
 	return partition.ProduceIfResponse{ProduceResponse: original}
 }
 
-// inspect returns the state of the key. It rests on committed records and markers.
-func (a *keyAppend) inspect(ctx context.Context, last log.Offset) (keyhistory.State, partition.Code) {
+// awaitCommit needs a timer only if it has to wait.
+func (a *keyAppend) awaitCommit(ctx context.Context, end log.Offset) partition.Code {
+	if a.replica.HighWatermark() < end {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, a.deadline)
+		defer cancel()
+	}
+	return a.replica.awaitCommit(ctx, a.role, end)
+}
+
+// inspect returns the state of the key up to at least end. It rests on committed records and markers.
+func (a *keyAppend) inspect(ctx context.Context, last, end log.Offset) (keyhistory.State, partition.Code) {
 	r, key := a.replica, a.key
 	var state keyhistory.State
 	var isProvisional bool
 	err := r.useKeyIndex(ctx, func(k *keyIndexer) error {
-		return r.readOnWorker(ctx, func() (err error) {
+		isInMemory := func() (ok bool) {
+			state, ok = k.index.InspectInMemory(key, last, end)
+			return ok
+		}
+		if isInMemory() {
+			return nil
+		}
+		return r.readOnWorker(ctx, isInMemory, func() (err error) {
 			state, isProvisional, err = k.index.Inspect(ctx, key, last)
 			return err
 		})
@@ -116,7 +131,7 @@ func (a *keyAppend) inspect(ctx context.Context, last log.Offset) (keyhistory.St
 		return keyhistory.State{}, code
 	}
 	if isProvisional {
-		return state, r.awaitCommit(ctx, a.role, r.Log.End())
+		return state, a.awaitCommit(ctx, r.Log.End())
 	}
 	return state, partition.OK
 }
@@ -130,7 +145,7 @@ func (a *keyAppend) append(ctx context.Context, claim *keyClaim) partition.Produ
 	req := a.req.ProduceRequest
 	resp, p := a.node.appendValidBatch(ctx, time.Now(), a.replica, &req, o)
 	if p.op != nil {
-		resp.Code = p.awaitAcks(ctx, 0)
+		resp.Code = p.awaitAcks(ctx, max(time.Until(a.deadline), 1))
 	}
 	return partition.ProduceIfResponse{ProduceResponse: resp}
 }

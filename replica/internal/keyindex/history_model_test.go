@@ -91,8 +91,10 @@ func (m *model) checkHistories() {
 		if all := m.scanHistory(key, 0); len(all) > 0 && m.rng.Intn(2) == 0 {
 			from = all[max(len(all)-1-m.rng.Intn(3), 0)].Offset
 		}
-		m.checkHistory(key, from)
-		m.checkState(key, from)
+		checks := []func(string, log.Offset){m.checkHistory, m.checkState} // the first finds the index behind
+		first := m.rng.Intn(2)
+		checks[first](key, from)
+		checks[1-first](key, from)
 	}
 	if limit := m.budget.maxEntriesPerIndex() + int(m.segmentBytes); m.index.entriesInMemory() > limit {
 		m.Fatalf("violates memory: %d entries", m.index.entriesInMemory())
@@ -130,6 +132,10 @@ func (m *model) checkState(key string, last log.Offset) {
 	}
 	if len(scanned) > 0 {
 		want.Next, want.NextOffset = scanned[0].presence, scanned[0].Offset
+	}
+	isUnchanged := want.Next == keyhistory.Absent && (want.Last == keyhistory.Committed || last < want.Start)
+	if _, ok := m.index.InspectInMemory([]byte(key), last, want.End); ok && !isUnchanged {
+		m.Fatalf("violates state: key %s counts as unchanged after %d, but has %+v", key, last, want)
 	}
 	got, _ := m.inspect(key, last)
 	if got.Last != want.Last || got.Next != want.Next || got.NextOffset != want.NextOffset || got.Start != want.Start || got.End != want.End {

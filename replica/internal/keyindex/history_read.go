@@ -142,3 +142,16 @@ func (x *Index) Inspect(ctx context.Context, key []byte, last log.Offset) (s key
 	s.Start = x.cfg.Log.FirstUndeletedOffset()
 	return s, c.isProvisional, nil
 }
+
+// InspectInMemory is like [Index.Inspect] for an unchanged key that was written recently, but never waits. It returns
+// false unless its result covers the records below end.
+func (x *Index) InspectInMemory(key []byte, last, end log.Offset) (_ keyhistory.State, ok bool) {
+	select {
+	case x.lock <- struct{}{}:
+		defer func() { <-x.lock }()
+	default:
+		return keyhistory.State{}, false
+	}
+	ok = last >= 0 && x.checkpoint.end >= end && x.recent[x.salt.hash(key)] == newLocation(last, false) && x.checkpoint.holds(x.cfg.Log)
+	return keyhistory.State{Last: keyhistory.Committed, End: x.checkpoint.end}, ok
+}
