@@ -125,7 +125,7 @@ func (d *dispatcher) run() {
 				a.lane.recordResponse(now, a.began, false)
 				continue
 			}
-			if a.lane.isNear {
+			if a.lane.isNear() {
 				returned += int64(len(a.batch.callbackEntries))
 			}
 			if a.finish() {

@@ -15,7 +15,7 @@ import (
 //   - for its own leader's response, only until that is overdue;
 //   - for another leader's, at most one round trip of its own leader, and only if it is expected by then.
 //
-// A distant leader takes no part.
+// Waves shorten only the round trips that load has made long. Any other leader takes no part.
 
 const (
 	// minSyncCallsForWaves is the number of waiting SendSync calls from which waves gain more than they cost.
@@ -24,9 +24,11 @@ const (
 	// maxWaveWait limits the wait for a response.
 	maxWaveWait = 100 * time.Millisecond
 
-	// maxNearRoundTrip is the shortest round trip above which a leader counts as distant. Waves shorten only
-	// the round trips that load has made long.
+	// maxNearRoundTrip is the shortest round trip above which a leader counts as distant.
 	maxNearRoundTrip = 20 * time.Millisecond
+
+	// minSlowdown is the ratio of the average round trip to the shortest one from which a leader counts as loaded.
+	minSlowdown = 1.5
 
 	// maxWaveYields limits the wait for the callers that the previous wave has woken.
 	maxWaveYields = 200
@@ -39,7 +41,14 @@ type lane struct {
 	sentAt       time.Time     // of the latest request; zero once it has any result
 	answered     time.Time     // sentAt of the latest request that has a result
 	roundTrip    time.Duration // a moving average; zero if unknown
-	isNear       bool          // a batch has been written within maxNearRoundTrip
+	shortest     time.Duration // of all round trips; zero if unknown
+}
+
+func (l *lane) isNear() bool { return 0 < l.shortest && l.shortest <= maxNearRoundTrip }
+
+// joinsWaves reports whether the leader is near and loaded.
+func (l *lane) joinsWaves() bool {
+	return l.isNear() && float64(l.roundTrip) >= minSlowdown*float64(l.shortest)
 }
 
 // lanes has a lane for each leader. That of the client's own broker has the key NoBroker.
@@ -74,7 +83,7 @@ func (l *lane) recordResponse(now, sentAt time.Time, written bool) {
 }
 
 func (l *lane) recordRoundTrip(took time.Duration) {
-	l.isNear = l.isNear || took <= maxNearRoundTrip
+	l.shortest = min(took, cmp.Or(l.shortest, took))
 	average := cmp.Or(l.roundTrip, took)
 	took = min(took, 4*average) // so that one stall is soon forgotten
 	l.roundTrip = (3*average + took) / 4
@@ -85,7 +94,7 @@ func (l *lane) overdueAt() time.Time { return l.sentAt.Add(min(2*l.roundTrip, ma
 
 // remainingWait returns how long the queues of l must still wait, unless a response arrives.
 func (ls lanes) remainingWait(now time.Time, l *lane) time.Duration {
-	if !l.isNear {
+	if !l.joinsWaves() {
 		return 0
 	}
 	if !l.sentAt.IsZero() {
@@ -94,7 +103,7 @@ func (ls lanes) remainingWait(now time.Time, l *lane) time.Duration {
 	limit := l.waitingSince.Add(l.roundTrip)
 	var wait time.Duration
 	for _, other := range ls {
-		if other.isNear && !other.sentAt.IsZero() && other.sentAt.Add(other.roundTrip).Before(limit) {
+		if other.joinsWaves() && !other.sentAt.IsZero() && other.sentAt.Add(other.roundTrip).Before(limit) {
 			wait = max(wait, other.overdueAt().Sub(now))
 		}
 	}

@@ -16,12 +16,13 @@ func TestLaneWaitsOnlyBriefly(t *testing.T) {
 	const ms = time.Millisecond
 	now := time.Unix(1000, 0)
 	idle := func(roundTrip, waited time.Duration) *lane {
-		return &lane{roundTrip: roundTrip, isNear: roundTrip > 0, waitingSince: now.Add(-waited)}
+		return &lane{roundTrip: roundTrip, shortest: roundTrip / 4, waitingSince: now.Add(-waited)}
 	}
 	inFlight := func(roundTrip, age time.Duration) *lane {
-		return &lane{roundTrip: roundTrip, isNear: true, sentAt: now.Add(-age)}
+		return &lane{roundTrip: roundTrip, shortest: roundTrip / 4, sentAt: now.Add(-age)}
 	}
-	distant := &lane{roundTrip: 30 * ms, sentAt: now.Add(-29 * ms)}
+	distant := &lane{roundTrip: 60 * ms, shortest: 30 * ms, sentAt: now.Add(-59 * ms)}
+	unloaded := &lane{roundTrip: 4 * ms, shortest: 3 * ms, sentAt: now.Add(-ms)}
 	for name, c := range map[string]struct {
 		own, other *lane
 		want       time.Duration
@@ -32,6 +33,8 @@ func TestLaneWaitsOnlyBriefly(t *testing.T) {
 		"own leader is slow":      {inFlight(70*ms, 0), idle(4*ms, 0), maxWaveWait},
 
 		"own leader is distant":        {distant, idle(4*ms, 0), 0},
+		"own leader has no load":       {unloaded, idle(4*ms, 0), 0},
+		"other leader has no load":     {idle(4*ms, 0), unloaded, 0},
 		"own round trip is unknown":    {idle(0, 0), inFlight(4*ms, ms), 0},
 		"other response":               {idle(4*ms, ms), inFlight(4*ms, 3*ms), 3 * ms},
 		"own round trip has passed":    {idle(4*ms, 4*ms), inFlight(4*ms, 5*ms), 0},
@@ -62,14 +65,19 @@ func TestRefusalDoesNotMakeLeaderNear(t *testing.T) {
 	sentAt := time.Unix(1000, 0)
 	l := lane{sentAt: sentAt}
 	l.recordResponse(sentAt, sentAt, false)
-	require.False(t, l.isNear)
+	require.Zero(t, l.shortest)
 	require.Zero(t, l.sentAt)
 }
 
 // runWaves has one goroutine per partition send for a second. They begin at different times, and think for a
-// moment between their records. It returns the longest latency by leader.
-func runWaves(t *testing.T, c *bufferingCluster, waitingCalls int32) map[partition.BrokerID]time.Duration {
+// moment between their records. The leaders have had the round trip unloaded before. It returns the longest latency
+// by leader.
+func runWaves(t *testing.T, c *bufferingCluster, waitingCalls int32, unloaded time.Duration) map[partition.BrokerID]time.Duration {
 	p := startBurstProducer(t, Config{}, c)
+	synctest.Wait()
+	for _, leader := range []partition.BrokerID{partition.NoBroker, 1, 2} {
+		p.dispatcher.lanes[leader] = &lane{shortest: unloaded}
+	}
 	p.syncCalls.Store(waitingCalls)
 	var mu sync.Mutex
 	longest := make(map[partition.BrokerID]time.Duration)
@@ -99,7 +107,7 @@ func TestWavesNeedFewRequests(t *testing.T) {
 		const roundTrip = 4 * time.Millisecond
 		c := newBufferingCluster(roundTrip)
 		c.leader = twoLeaders
-		runWaves(t, c, minSyncCallsForWaves)
+		runWaves(t, c, minSyncCallsForWaves, time.Millisecond)
 		require.LessOrEqual(t, int(c.requests.Load()), int(time.Second/roundTrip)+2*c.partitions)
 	})
 }
@@ -111,7 +119,7 @@ func TestSlowLeaderDelaysOthersByAtMostTheirRoundTrip(t *testing.T) {
 			c := newBufferingCluster(roundTrip)
 			c.leader = twoLeaders
 			c.extraDelay = map[partition.BrokerID]time.Duration{2: slow - roundTrip}
-			longest := runWaves(t, c, minSyncCallsForWaves)
+			longest := runWaves(t, c, minSyncCallsForWaves, time.Millisecond)
 			require.LessOrEqual(t, longest[1], 3*roundTrip, "the previous request, the slow leader and its own")
 			require.LessOrEqual(t, longest[2], 2*slow+roundTrip)
 		})
@@ -122,13 +130,21 @@ func TestBatchesWaitForNoWaveWhileFewCallsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBufferingCluster(4 * time.Millisecond)
 		c.leader = twoLeaders
-		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForBurst)[1])
+		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForBurst, time.Millisecond)[1])
 	})
 }
 
 func TestOwnBrokerAloneWaitsForNoWave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBufferingCluster(4 * time.Millisecond)
-		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForWaves)[partition.NoBroker])
+		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForWaves, time.Millisecond)[partition.NoBroker])
+	})
+}
+
+func TestBatchesWaitForNoWaveIfTheNetworkTakesTheTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newBufferingCluster(10 * time.Millisecond)
+		c.leader = twoLeaders
+		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForWaves, c.ackDelay)[1])
 	})
 }
