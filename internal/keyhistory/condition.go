@@ -28,7 +28,7 @@ type State struct {
 	End   log.Offset // the state covers the records below this offset
 }
 
-// Decide implements rules H4 and H5 for a batch. If mayAppend is false, outcome is the result of the request.
+// Decide implements rules E4 and E5 for a batch. If mayAppend is false, outcome is the result of the request.
 func (s State) Decide(last log.Offset, sent log.Batch) (outcome partition.AppendOutcome, mayAppend bool) {
 	switch {
 	case s.Next == Committed && isSameCall(s.NextHeader, sent):

@@ -26,7 +26,7 @@ type Placement struct {
 	Partitions int
 }
 
-// Check implements rule H1. The error is [ErrMissingKey] or [partition.WrongPartition].
+// Check implements rule E1. The error is [ErrMissingKey] or [partition.WrongPartition].
 func (p Placement) Check(key []byte) error {
 	if key == nil {
 		return ErrMissingKey

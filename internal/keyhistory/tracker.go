@@ -22,7 +22,7 @@ var keySeed = maphash.MakeSeed()
 // IDOf returns the ID of a key in this process.
 func IDOf(key []byte) KeyID { return KeyID(maphash.Bytes(keySeed, key)) }
 
-// A Tracker knows for each key an offset from which a leader's log has no record of it (rule H6). It serves one
+// A Tracker knows for each key an offset from which a leader's log has no record of it (rule E6). It serves one
 // leader epoch. The zero value is ready to use, and it is safe for concurrent use.
 type Tracker struct {
 	mu      sync.Mutex

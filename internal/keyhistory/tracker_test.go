@@ -42,7 +42,7 @@ func TestModelTrackerNeverMissesARecord(t *testing.T) {
 			}
 			for key, want := range ends {
 				got := tracker.End(KeyID(key))
-				require.True(t, want <= got && got <= end, "violates H6: key %d ends at %d, not at %d", key, want, got)
+				require.True(t, want <= got && got <= end, "violates E6: key %d ends at %d, not at %d", key, want, got)
 			}
 		}
 	})

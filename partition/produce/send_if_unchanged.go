@@ -112,7 +112,7 @@ func (q *partitionQueue) deliverKeyBatch(ctx context.Context, send *conditionalS
 	return result.meta, failure
 }
 
-// beginKeyCall counts a call with n records, and sets send.batchID if that is zero (rule H5). It returns the
+// beginKeyCall counts a call with n records, and sets send.batchID if that is zero (rule E5). It returns the
 // contexts for the call's attempts.
 func (q *partitionQueue) beginKeyCall(send *conditionalSend, n int) (*attemptContextCache, error) {
 	q.mu.Lock()

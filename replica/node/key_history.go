@@ -12,7 +12,7 @@ import (
 )
 
 // HandleKeyHistory returns the next committed records of a key, in a partition with KeyHistory that this broker leads
-// (rule H3 of package keyhistory).
+// (rule E3 of package keyhistory).
 func (n *Node) HandleKeyHistory(ctx context.Context, req keyhistory.Request) keyhistory.Response {
 	r, role, code := n.servingReplica(ctx, req.ID, log.NoEpoch)
 	if code != partition.OK {

@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// This file has the part of each append to a topic with KeyHistory: rules H1 and H6 of package keyhistory.
+// This file has the part of each append to a topic with KeyHistory: rules E1 and E6 of package keyhistory.
 
 // validateKeys checks that the records of a valid batch belong in the partition, and returns their keys. It returns
 // nil unless the topic has KeyHistory.

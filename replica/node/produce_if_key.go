@@ -13,7 +13,7 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A keyAppend is a conditional append whose condition is on one key: rules H4 to H7 of package keyhistory.
+// A keyAppend is a conditional append whose condition is on one key: rules E4 to E7 of package keyhistory.
 type keyAppend struct {
 	node    *Node
 	replica *Replica

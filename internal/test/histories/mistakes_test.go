@@ -16,11 +16,11 @@ const (
 
 // The rules whose violation needs a race have their mistakes in internal/test/interop/linearizability.
 var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
-	{Name: "H1: the leader accepts any key", Test: "LeaderRejects",
+	{Name: "E1: the leader accepts any key", Test: "LeaderRejects",
 		Edits: overlay.Replace(trackingFile, "placement.Check(key)); rejected", "@ && false")},
-	{Name: "H5: calls must arrive in order", Test: "NotFailedByLaterCalls",
+	{Name: "E5: calls must arrive in order", Test: "NotFailedByLaterCalls",
 		Edits: overlay.Replace("replica/node/produce_if_key.go", "o.Unsequenced = true", "")},
-	{Name: "H7: an open transaction fails the call", Test: "DelaysOnlyItsKey",
+	{Name: "E7: an open transaction fails the call", Test: "DelaysOnlyItsKey",
 		Edits: overlay.Replace(sendFile, "return window.Retry, errKeyUndecided", "return window.Refused, errKeyUndecided")},
 }}
 

@@ -31,7 +31,7 @@
 //
 // With [Config.History], the index keeps every entry of a key, in order of offset. These rules then differ:
 //
-//	K1  The index has all records below the high watermark, and marks those of transactions; see rule H2 of package
+//	K1  The index has all records below the high watermark, and marks those of transactions; see rule E2 of package
 //	    keyhistory. K2 applies to that offset.
 //	K3  A checkpoint still holds after old records have been deleted. Their entries are ignored, and merges drop them.
 //	K9  Without space, each search reads the part of the log that the index lacks.

@@ -65,7 +65,7 @@ func (c *cursor) skipTo(offset log.Offset) {
 	}
 }
 
-// withBatch calls use with the batch of the next record, which is at the location at, unless that is absent (rule H2
+// withBatch calls use with the batch of the next record, which is at the location at, unless that is absent (rule E2
 // of package keyhistory). An absent batch is passed. Only a few calls of a broker hold a batch at a time.
 func (c *cursor) withBatch(ctx context.Context, at location, use func(log.Batch, keyhistory.Presence) error) error {
 	x := c.index

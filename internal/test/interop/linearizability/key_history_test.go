@@ -296,7 +296,7 @@ func recordKeyHistories(t *testing.T, seed uint64, recorder *keyRecorder) map[st
 }
 
 // TestKeyHistoriesAreLinearizable checks History and SendIfUnchanged beside plain sends and
-// transactions (rules H2 to H6 of package keyhistory). A seed fixes the faults and each client's
+// transactions (rules E2 to E6 of package keyhistory). A seed fixes the faults and each client's
 // choices, but not the order of goroutines.
 func TestKeyHistoriesAreLinearizable(t *testing.T) {
 	sample.Seeds(t, 1, sample.Of(100), func(t *testing.T, seed uint64) {
