@@ -11,7 +11,7 @@
 //
 //   - Sending batches: produce.go
 //   - Retries of requests to a coordinator: retry.go
-//   - Why a call has given up, or consumers are stalled: outage.go, reachability.go, outage_log.go
+//   - Why a call has given up, or consumers are stalled: outage.go, and peer_monitor.go with the failure detectors
 //   - Topics that ACLs hide: hidden_topics.go
 //   - Subscriptions to a pattern: pattern.go
 //   - The owners of generated transactional IDs: generated_ids.go

@@ -95,7 +95,7 @@ func TestRouterFailsOnlyRequestsLostInLongOutage(t *testing.T) {
 func TestRouterLetsRetryOfPresumedLostRequestFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := routerAfterSilence(t, &slowBroker{latency: time.Minute, failedPings: 1}, longSilence)
-		r.reachability.begin(1, pendingRequest{sent: time.Now()}) // or the silence would expire
+		r.peers.reachability.begin(1, pendingRequest{sent: time.Now()}) // or the silence would expire
 		require.ErrorIs(t, callFirstBroker(t.Context(), r), transport.ErrBroken)
 		require.NoError(t, callFirstBroker(t.Context(), r))
 	})

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"strings"
-	"time"
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
@@ -124,7 +123,7 @@ func (r *Router) outages(deps Dependencies) iter.Seq[outage] {
 				return
 			}
 		}
-		if o, found := r.brokerOutage(deps.Broker, deps.Idle); found && !yield(o) {
+		if o, found := r.peers.outageOf(deps.Broker, deps.Idle); found && !yield(o) {
 			return
 		}
 		if !needsController {
@@ -179,7 +178,7 @@ func (r *Router) partitionOutage(t partition.Topic, p partition.PartitionID, idl
 	case st.Leader == partition.NoBroker:
 		return outage{text: fmt.Sprintf("%s/%d has no leader, because none of its in-sync replicas is available", t.Config.Name, p)}, true
 	}
-	o, unreachable := r.brokerOutage(st.Leader, idle)
+	o, unreachable := r.peers.outageOf(st.Leader, idle)
 	if unreachable && o.failure != nil || len(st.ISR) >= r.MinISR(t, p) {
 		return o, unreachable
 	}
@@ -189,24 +188,10 @@ func (r *Router) partitionOutage(t partition.Topic, p partition.PartitionID, idl
 }
 
 func (r *Router) controllerOutage(idle bool) (outage, bool) {
-	if o, unreachable := r.brokerOutage(r.View.Controller(), idle); unreachable {
+	if o, unreachable := r.peers.outageOf(r.View.Controller(), idle); unreachable {
 		return o, true
 	}
 	return r.metadataOutage()
-}
-
-func (r *Router) brokerOutage(id partition.BrokerID, idle bool) (outage, bool) {
-	now := time.Now()
-	failure := r.reachability.failure(id, now)
-	if failure == nil && (!r.reachability.isSilent(id, now, idle) || r.IsKafka()) { // Kafka holds a member's request for a whole rebalance
-		return outage{}, false
-	}
-	b, _ := r.View.Broker(id)
-	b.ID = id
-	if failure == nil { // the broker may also be holding the request, so the text claims no more than is known
-		return outage{text: fmt.Sprintf("broker %d at %q has not responded", id, b.Addr), broker: b}, true
-	}
-	return outage{text: fmt.Sprintf("cannot reach broker %d at %q: %v", id, b.Addr, failure), broker: b, failure: failure}, true
 }
 
 // metadataOutage returns why the view receives no updates.

@@ -43,14 +43,14 @@ type OutageWatch struct {
 // another goroutine.
 func (r *Router) WatchOutages(deps func() Dependencies) *OutageWatch {
 	w := &OutageWatch{router: r, dependencies: deps}
-	l := &r.outageLog
+	l := &r.peers.outageLog
 	l.mu.Lock()
 	if l.readers == nil {
 		l.readers = make(map[*OutageWatch]struct{})
 	}
 	l.readers[w] = struct{}{}
 	l.mu.Unlock()
-	r.scheduleOutageCheck()
+	r.peers.scheduleOutageCheck()
 	return w
 }
 
@@ -61,33 +61,34 @@ func (w *OutageWatch) Explain(ctx context.Context, err error) error {
 
 // Stop ends the watch. Calling it again has no effect.
 func (w *OutageWatch) Stop() {
-	l := &w.router.outageLog
+	l := &w.router.peers.outageLog
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.readers, w)
 }
 
 // scheduleOutageCheck must be called after each event that may begin an outage.
-func (r *Router) scheduleOutageCheck() {
-	l := &r.outageLog
+func (m *peerMonitor) scheduleOutageCheck() {
+	l := &m.outageLog
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.recheck = true
 	if l.timer == nil && len(l.readers) > 0 {
-		l.timer = time.AfterFunc(outageCheckInterval, r.startOutageCheck)
+		l.timer = time.AfterFunc(outageCheckInterval, m.startOutageCheck)
 	}
 }
 
-func (r *Router) startOutageCheck() {
+func (m *peerMonitor) startOutageCheck() {
+	r := m.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() == nil {
-		r.goroutines.Go(r.checkOutages)
+		r.goroutines.Go(m.checkOutages)
 	}
 }
 
-func (r *Router) checkOutages() {
-	l := &r.outageLog
+func (m *peerMonitor) checkOutages() {
+	l := &m.outageLog
 	l.mu.Lock()
 	l.recheck = false
 	readers := slices.Collect(maps.Keys(l.readers))
@@ -95,7 +96,7 @@ func (r *Router) checkOutages() {
 
 	current := make(map[partition.BrokerID]outage)
 	for _, w := range readers {
-		for o := range r.outages(w.dependencies()) {
+		for o := range m.router.outages(w.dependencies()) {
 			if _, seen := current[o.broker.ID]; !seen && !o.allowsReads {
 				current[o.broker.ID] = o
 			}
@@ -104,7 +105,7 @@ func (r *Router) checkOutages() {
 	if len(readers) == 0 {
 		l.warned = nil // closing the readers is no recovery
 	}
-	r.logOutageChanges(current, time.Now())
+	m.logOutageChanges(current, time.Now())
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,10 +116,10 @@ func (r *Router) checkOutages() {
 	}
 }
 
-func (r *Router) logOutageChanges(current map[partition.BrokerID]outage, now time.Time) {
-	l := &r.outageLog
+func (m *peerMonitor) logOutageChanges(current map[partition.BrokerID]outage, now time.Time) {
+	l := &m.outageLog
 	if len(current) == 0 && len(l.warned) > 0 {
-		r.Logger.Info("consumers no longer wait for a broker", "waited", now.Sub(l.began))
+		m.router.Logger.Info("consumers no longer wait for a broker", "waited", now.Sub(l.began))
 		l.warned = nil
 	}
 	firstSeen := make(map[partition.BrokerID]time.Time)
@@ -137,7 +138,7 @@ func (r *Router) logOutageChanges(current map[partition.BrokerID]outage, now tim
 		}
 		l.warned[id] = true
 		o := current[id]
-		r.Logger.Warn("consumers wait for a broker; they keep trying", "broker", id, "address", o.broker.Addr, "error", o.text)
+		m.router.Logger.Warn("consumers wait for a broker; they keep trying", "broker", id, "address", o.broker.Addr, "error", o.text)
 	}
 	l.firstSeen = firstSeen
 }

@@ -73,8 +73,6 @@ type Router struct {
 
 	acls atomic.Pointer[fetchedACLs] // only for a dialled client
 
-	complaints complaintLimiter
-
 	withoutFetchSessions  olderBrokers
 	withoutSharedRequests olderBrokers
 
@@ -83,9 +81,7 @@ type Router struct {
 
 	writeHolds atomic.Pointer[[]*writeHold] // replaced under mu; see HoldWrites
 
-	reachability reachability
-	lossDetector lossDetector
-	outageLog    outageLog
+	peers peerMonitor
 
 	mu           sync.Mutex // guards the fields below
 	callContexts span.Stock
@@ -116,7 +112,7 @@ var (
 func New(v View, l BrokerCallFunc, logger *slog.Logger) *Router {
 	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[callEnder]func() bool), compactedTopics: make(map[*string]bool), missingTopics: make(map[string]bool)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.lossDetector = lossDetector{ctx: r.ctx, send: l}
+	r.peers = peerMonitor{router: r, lossDetector: lossDetector{ctx: r.ctx, send: l}}
 	r.goroutines.Go(r.cancelStaleCalls)
 	return r
 }
@@ -164,7 +160,7 @@ func (r *Router) cancelStaleCalls() {
 			return
 		}
 		r.mu.Unlock()
-		r.scheduleOutageCheck()
+		r.peers.scheduleOutageCheck()
 		select {
 		case <-changed:
 		case <-r.ctx.Done():
@@ -201,7 +197,7 @@ func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Fr
 // callWithMaxWait is [Router.call] for a request that lets the broker delay its response by maxWait.
 func (r *Router) callWithMaxWait(ctx context.Context, to partition.BrokerID, f transport.Frame, maxWait time.Duration, stillTarget func() bool) (got transport.Frame, err error) {
 	err = r.trackCall(ctx, to, stillTarget, func(ctx context.Context, b partition.Broker) (err error) {
-		got, err = r.callAndObserve(ctx, b, f, maxWait)
+		got, err = r.peers.call(ctx, b, f, maxWait)
 		if errors.Is(err, transport.ErrClosed) {
 			r.cancel() // the client's own transport node is closed, so no broker can be reached again
 		}
@@ -209,25 +205,6 @@ func (r *Router) callWithMaxWait(ctx context.Context, to partition.BrokerID, f t
 	})
 	if err == nil && got.Kind != f.Kind {
 		err = fmt.Errorf("samsa: broker %d answered kind %d with kind %d", to, f.Kind, got.Kind)
-	}
-	return got, err
-}
-
-// callAndObserve sends a frame, and records what its outcome says about the broker's reachability.
-func (r *Router) callAndObserve(ctx context.Context, b partition.Broker, f transport.Frame, maxWait time.Duration) (transport.Frame, error) {
-	if b.ID == r.LocalBroker {
-		return r.callBroker(ctx, b, f)
-	}
-	number := r.reachability.begin(b.ID, pendingRequest{sent: time.Now(), maxWait: maxWait, poll: idle.PollOf(ctx)})
-	// A ping may overtake a member's heartbeat, which the coordinator holds. A needless retry could cost the lease.
-	send := r.callBroker
-	if r.Silence == 0 && maxWait != unknownWait && r.reachability.countedSilence(b.ID) >= longSilence {
-		send = r.lossDetector.call
-	}
-	got, err := send(ctx, b, f)
-	suspect := r.reachability.end(b.ID, number, time.Now(), err, ctx.Err() != nil)
-	if suspect {
-		r.scheduleOutageCheck()
 	}
 	return got, err
 }

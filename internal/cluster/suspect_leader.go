@@ -35,7 +35,7 @@ func (r *Router) callLeaderWithBatches(ctx context.Context, leader partition.Bro
 	if batchBytes(f.Data) <= singlePacketBytes || len(isr) < 2 {
 		return r.call(ctx, leader, f, stillLeader)
 	}
-	overdue := time.AfterFunc(suspicionDelay, func() { r.reportSuspect(leader, isr) })
+	overdue := time.AfterFunc(suspicionDelay, func() { r.peers.reportSuspect(leader, isr) })
 	got, err := r.call(ctx, leader, f, stillLeader)
 	if err == nil || ctx.Err() != nil || errors.Is(err, transport.ErrGone) || !stillLeader() {
 		overdue.Stop()
@@ -51,15 +51,15 @@ func batchBytes(batches [][]byte) (total int) {
 }
 
 // reportSuspect asks another member of the ISR to probe the leader.
-func (r *Router) reportSuspect(leader partition.BrokerID, isr []partition.BrokerID) {
-	if !r.complaints.allow(leader, time.Now()) {
+func (m *peerMonitor) reportSuspect(leader partition.BrokerID, isr []partition.BrokerID) {
+	if !m.complaints.allow(leader, time.Now()) {
 		return
 	}
 	follower := isr[slices.IndexFunc(isr, func(id partition.BrokerID) bool { return id != leader })]
-	ctx, cancel := context.WithTimeout(r.ctx, pingTimeout)
+	ctx, cancel := context.WithTimeout(m.router.ctx, pingTimeout)
 	defer cancel()
 	ping := protocol.Ping.RequestFrame(protocol.PingRequest{Suspect: leader})
-	_, _ = r.call(ctx, follower, ping, func() bool { return true }) // the batch's next attempt repeats it
+	_, _ = m.router.call(ctx, follower, ping, func() bool { return true }) // the batch's next attempt repeats it
 }
 
 // A complaintLimiter limits the rate of reports about each leader. One limit for all would not do: a broken broker
