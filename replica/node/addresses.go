@@ -1,28 +1,18 @@
 package node
 
 import (
-	"time"
 
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/replica/quorum"
 )
 
 // A cluster that has moved may be a copy, whose metadata has the addresses of the original. So all
 // lookups of brokers pass through an identity.AddressBook, which withholds the unconfirmed ones.
 
-// A historicalQuorum is a [Quorum] that knows where and when its cluster began.
-type historicalQuorum interface {
-	HasMoved() bool
-	Age() time.Duration
-}
-
-var _ historicalQuorum = (*quorum.Quorum)(nil)
-
 // updateAddressBook must follow each change of the table. The caller must hold c.mu.
 func (c *sharedNodeState) updateAddressBook() {
-	q, ok := c.quorum.(historicalQuorum)
+	q, ok := c.quorum.(extendedQuorum)
 	c.addresses.Applied(c.table.Brokers(), ok && q.HasMoved())
 }
 

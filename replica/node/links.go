@@ -11,11 +11,9 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/connectivity"
 	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/replica/quorum"
 	"github.com/samsalog/samsa/transport/wire"
 )
 
@@ -87,17 +85,12 @@ func (c *sharedNodeState) reportLinkRecovery(to partition.BrokerID) {
 	c.resumeHeartbeat()
 }
 
-// An observingQuorum is a [Quorum] that can fetch committed entries from any of several voters.
-type observingQuorum interface{ ExpectEntry(index log.Offset) }
-
-var _ observingQuorum = (*quorum.Quorum)(nil)
-
 // recordHeartbeatResponse passes the response to an accepted heartbeat to the monitor.
 func (c *sharedNodeState) recordHeartbeatResponse(resp control.HeartbeatResponse) {
 	now := time.Now()
 	progress := connectivity.MetadataProgress{Controller: c.quorum.Status().Leader, Committed: resp.Offset, IsFenced: resp.Fenced}
 	progress.Applied, _ = c.Changed()
-	if q, ok := c.quorum.(observingQuorum); ok && progress.Applied < progress.Committed {
+	if q, ok := c.quorum.(extendedQuorum); ok && progress.Applied < progress.Committed {
 		q.ExpectEntry(progress.Committed)
 	}
 	c.links.mu.Lock()
@@ -229,18 +222,13 @@ func (n *Node) sendProbe(ctx context.Context, p connectivity.Probe) error {
 	return resp.Err()
 }
 
-// A steppingDownQuorum is a [Quorum] whose leader can make way without the help of the other voters.
-type steppingDownQuorum interface{ StepDown(ctx context.Context) }
-
-var _ steppingDownQuorum = (*quorum.Quorum)(nil)
-
 // stepDownIfCutOff applies rule C32 of package control.
 func (d *controllerRunner) stepDownIfCutOff(ctx context.Context) {
 	voters := voterIDs(d.quorum.Status())
 	d.mu.RLock()
 	isCutOff := d.controller.ShouldStepDown(time.Now(), voters)
 	d.mu.RUnlock()
-	if q, ok := d.quorum.(steppingDownQuorum); ok && isCutOff {
+	if q, ok := d.quorum.(extendedQuorum); ok && isCutOff {
 		q.StepDown(ctx)
 	}
 }

@@ -224,7 +224,7 @@ func (n *Node) PollMetadata(ctx context.Context, req partition.MetadataRequest, 
 	}
 	image, extent := n.metadataSince(req, lineage)
 	n.markWithheld(image.Brokers)
-	if q, ok := n.quorum.(historicalQuorum); ok && image.Cluster != req.Cluster {
+	if q, ok := n.quorum.(extendedQuorum); ok && image.Cluster != req.Cluster {
 		image.Age = q.Age()
 		image.ReportsAge = true
 	}

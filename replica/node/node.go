@@ -34,6 +34,18 @@ type Quorum interface {
 	ChangeVoters(ctx context.Context, c quorum.Change) (log.Offset, error)
 }
 
+// An extendedQuorum has the methods of *quorum.Quorum that [Quorum] cannot gain, because it is released.
+type extendedQuorum interface {
+	HasMoved() bool
+	Age() time.Duration
+	IsFounder() bool
+	CommitBound() (term log.Epoch, lastEntry log.Offset)
+	ExpectEntry(index log.Offset)
+	StepDown(ctx context.Context)
+}
+
+var _ extendedQuorum = (*quorum.Quorum)(nil)
+
 // Config configures a [Node]. All fields are required unless noted otherwise.
 type Config struct {
 	Self        partition.BrokerID

@@ -120,18 +120,11 @@ func (c *sharedNodeState) answerPoll(poll leadership.Poll) leadership.Response {
 	return resp
 }
 
-// A boundedQuorum is a [Quorum] whose voter reports how far the committed entries can reach.
-type boundedQuorum interface {
-	CommitBound() (term log.Epoch, lastEntry log.Offset)
-}
-
-var _ boundedQuorum = (*quorum.Quorum)(nil)
-
 func (c *sharedNodeState) ownVote() leadership.Vote {
 	status := c.quorum.Status()
 	vote := leadership.Vote{Term: status.Term, LastEntry: status.Commit}
 	vote.IsVoter = isVoter(status)
-	if q, ok := c.quorum.(boundedQuorum); ok {
+	if q, ok := c.quorum.(extendedQuorum); ok {
 		vote.Term, vote.LastEntry = q.CommitBound()
 	}
 	return vote

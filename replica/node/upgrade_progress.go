@@ -8,7 +8,6 @@ import (
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/quorum"
 )
 
 // upgradeSaveInterval bounds the running time that a crash takes from the progress of an upgrade.
@@ -40,13 +39,8 @@ func (t *upgradeTimer) progress() upgrade.Progress {
 	return p
 }
 
-// A foundingQuorum is a [Quorum] that knows whether this broker has founded the cluster.
-type foundingQuorum interface{ IsFounder() bool }
-
-var _ foundingQuorum = (*quorum.Quorum)(nil)
-
 func isFounder(q Quorum) bool {
-	f, ok := q.(foundingQuorum)
+	f, ok := q.(extendedQuorum)
 	return ok && f.IsFounder()
 }
 
