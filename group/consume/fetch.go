@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/busy"
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/starvation"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -47,13 +48,13 @@ type fetchState struct {
 	bufferedBytes             int                                    // bytes buffered for partitions that are not paused
 	minFetchSessionPartitions int                                    // fewer partitions than this are fetched without a session
 	idleWait                  time.Duration                          // see idleFetchWait
-	receivedBeforeLoss        map[partition.ID]time.Time             // keeps the order on a slow link, where a large batch can cost the session
 	minLease                  time.Time                              // no fetch is sent while the lease ends earlier; see raiseMinLease
 }
 
 // A brokerFetchLimits holds the adaptive request size and timeout for one broker.
 type brokerFetchLimits struct {
 	pace.Pace
+	starvation   starvation.Guard
 	transferTime time.Duration // duration of the last full response; halved by each smaller one
 	caughtUp     bool          // the last request succeeded and returned no records
 	backlogs     backlogQueue
@@ -61,6 +62,8 @@ type brokerFetchLimits struct {
 	lastPoll       *idle.Poll                // of the latest request
 	lastPartitions []partition.ReadPartition // that it listed
 }
+
+func (l *brokerFetchLimits) timeout() time.Duration { return l.starvation.Timeout(l.Limit()) }
 
 // A fetchRequest is one in-flight request to a leader.
 type fetchRequest struct {
@@ -340,9 +343,6 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 		c.fetch.sessions[b] = s
 	}
 	f := &fetchRequest{broker: b, limits: c.fetchLimitsFor(b), session: s, sessionGeneration: s.generation, started: now}
-	if f.limits.Slow() { // a large batch must stay first until the timeout fits it, because a small one resets that
-		slices.SortStableFunc(parts, func(a, b *partitionState) int { return a.receivedAt.Compare(b.receivedAt) })
-	}
 	maxBytes := int32(c.partitionFetchBytes(f.limits))
 	listed := make([]partition.ReadPartition, len(parts))
 	for i, p := range parts {
@@ -357,7 +357,7 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 	if !slices.Equal(listed, f.limits.lastPartitions) {
 		f.limits.lastPoll = nil
 	}
-	f.poll = idle.NewPoll(c.ctx, wait+f.limits.Limit()+busy.Slack(), c.link, f.limits.lastPoll)
+	f.poll = idle.NewPoll(c.ctx, wait+f.limits.timeout()+busy.Slack(), c.link, f.limits.lastPoll)
 	f.ctx.Context, f.ctx.cancel = f.poll, f.poll.Cancel
 	f.limits.lastPoll, f.limits.lastPartitions = f.poll, listed
 	c.fetch.inFlight[b] = append(c.fetch.inFlight[b], f)
@@ -403,15 +403,18 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 		if !p.removed && p.generation == p.requestGeneration {
 			c.handlePartitionResponse(f, p, a.ReadAnswer, batches[i], batchErrs[i], now)
 		}
+		if a.Code == partition.OK && len(data[i]) == 0 && p.fetchOffset < a.Stable() {
+			f.limits.starvation.NoteStarved(p.id)
+		}
 		if p.bufferedBytes == before {
 			c.fetch.queue.push(p)
 			continue
 		}
-		p.receivedAt = now
 		c.addBufferedBytes(p, p.bufferedBytes-before)
 		c.turns.add(p)
 		filled = append(filled, p)
 	}
+	f.limits.starvation.EndResponse(now.Sub(f.poll.SentAt(f.started)))
 	for _, p := range filled {
 		c.fetch.queue.push(p) // after the partitions that received nothing
 	}
@@ -460,11 +463,12 @@ func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Tim
 		l.Arrived(bytes, took)
 	case f.canceledByConsumer || c.ctx.Err() != nil:
 	case f.timedOut:
-		wasLongest := l.Limit() >= pace.Longest
+		wasLongest := l.timeout() >= pace.Longest
 		l.TimedOut()
+		l.starvation.TimedOut(baseRequestTimeout)
 		if !wasLongest { // otherwise the warnings would go on for the whole outage
 			c.cfg.Logger.Warn("fetch timed out", "broker", f.broker, "waited", took,
-				"next_bytes", l.Bytes(), "next_limit", c.cfg.MaxWait+l.Limit())
+				"next_bytes", l.Bytes(), "next_limit", c.cfg.MaxWait+l.timeout())
 		}
 	default:
 		c.cfg.Logger.Debug("fetch failed", "broker", f.broker, "error", err)

@@ -209,13 +209,11 @@ func (c *Consumer) runRebalanceJobs() {
 // body. The caller must hold mu.
 func (c *Consumer) loseAllPartitions() {
 	c.membership.generation++
-	c.fetch.receivedBeforeLoss = make(map[partition.ID]time.Time)
 	var partitions []TopicPartition
 	for _, p := range c.partitions {
 		if !p.onAssignedNotCalled {
 			partitions = append(partitions, p.name)
 		}
-		c.fetch.receivedBeforeLoss[p.id] = p.receivedAt
 		c.noteRemoval(p)
 		c.keepHistory(p)
 		p.removed, p.reader = true, nil
@@ -470,7 +468,7 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 
 // addPartition starts tracking a partition, which has no position yet. The caller must hold mu.
 func (c *Consumer) addPartition(tp TopicPartition, id partition.ID) *partitionState {
-	p := &partitionState{name: tp, id: id, receivedAt: c.fetch.receivedBeforeLoss[id], history: c.unassignedHistories[id]}
+	p := &partitionState{name: tp, id: id, history: c.unassignedHistories[id]}
 	delete(c.unassignedHistories, id)
 	p.progress = offsetProgress{delivered: unknownOffset, processed: unknownOffset, committed: unknownOffset}
 	p.leader, p.failedLeader = Leader{Epoch: log.NoEpoch}, Leader{Epoch: log.NoEpoch}

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/stack"
 	"github.com/samsalog/samsa/internal/connectivity"
 	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/starvation"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
 	"github.com/samsalog/samsa/replica"
@@ -27,13 +28,12 @@ type fetcher struct {
 	mu               sync.Mutex // guards the fields below; held only briefly
 	scheduler        *replica.FetchScheduler[*Replica]
 	loops            [replica.Ack + 1]fetchLoop
-	flushWait        flushWait     // of the full loop
-	sessionFlushWait flushWait     // of the incremental loop
-	adaptiveLimits   pace.Pace     // request size and timeout, adapted to the link to the leader
-	copyPacer        catchup.Pacer // sizes the full fetches that copy a backlog
-	starved          partition.ID  // lags, but got no records from the last full fetch; zero if there is none
-	minTimeout       time.Duration // of full fetches; grows until that partition is served, whatever else arrives
-	lastPoll         *idle.Poll    // of the latest incremental fetch; nil if a full fetch has begun since
+	flushWait        flushWait        // of the full loop
+	sessionFlushWait flushWait        // of the incremental loop
+	adaptiveLimits   pace.Pace        // request size and timeout, adapted to the link to the leader
+	copyPacer        catchup.Pacer    // sizes the full fetches that copy a backlog
+	starvation       starvation.Guard // of full fetches
+	lastPoll         *idle.Poll       // of the latest incremental fetch; nil if a full fetch has begun since
 }
 
 // followedReplica is the scheduler's handle for a replica.
@@ -152,7 +152,7 @@ func (f *fetcher) beginFetchCall(kind replica.FetchKind) context.Context {
 	c.limitsAtCallStart = f.adaptiveLimits
 	c.timedOut, c.interrupted = false, false
 	c.renewContext(f.ctx)
-	timeout := max(c.limitsAtCallStart.Limit(), f.minTimeout) + f.slack()
+	timeout := f.starvation.Timeout(c.limitsAtCallStart.Limit()) + f.slack()
 	switch kind {
 	case replica.Incremental:
 		return c.ctx // see beginPoll
@@ -300,7 +300,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 	f.mu.Lock()
 	if errors.Is(err, ErrUnreachable) {
 		f.adaptiveLimits = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
-		f.minTimeout = 0
+		f.starvation = starvation.Guard{}
 	}
 	failed := !c.interrupted && err != errNothingToFetch && kind != replica.Ack // a full fetch repeats an ack
 	timedOut := c.timedOut && !c.interrupted && kind != replica.Ack
@@ -317,8 +317,8 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if kind == replica.Full && f.starved != (partition.ID{}) { // a partition that falls behind leaves the ISR, and then uses this loop
-		f.minTimeout = min(max(2*f.minTimeout, f.cfg.CallTimeout/8), pace.Longest) // starts low, so that random loss has little effect
+	if kind == replica.Full { // a partition that falls behind leaves the ISR, and then uses this loop
+		f.starvation.TimedOut(f.cfg.CallTimeout)
 	}
 	if f.adaptiveLimits != c.limitsAtCallStart {
 		return // the other loop also timed out, and has already adapted the limits
@@ -335,7 +335,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 func (f *fetcher) extraTimeout() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return max(f.adaptiveLimits.Limit(), f.minTimeout) - f.cfg.CallTimeout
+	return f.starvation.Timeout(f.adaptiveLimits.Limit()) - f.cfg.CallTimeout
 }
 
 // minPingInterval spaces out the pings if the transport reports timeouts without waiting.

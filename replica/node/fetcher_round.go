@@ -151,18 +151,16 @@ func (f *fetcher) reportResponseToScheduler(now time.Time, r *fetchRound, data [
 	f.mu.Lock()
 	f.copyPacer.Record(r.sentAt, now, &r.req, &r.resp, data)
 	actions := f.scheduler.HandleResponse(now, &r.plan, &r.resp)
-	var starved partition.ID // the same as before if possible, and otherwise the first
+	isFull := r.plan.Lane == replica.Full
 	for i := range r.plan.Asks {
 		a := &r.plan.Asks[i]
 		a.News = r.resp.Partitions[a.At].HasUpdate(partitionBatches(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
-		isStarved := len(partitionBatches(data, a.At)) == 0 && r.resp.Partitions[a.At].End > a.Part.Fetch
-		if isStarved && (starved == partition.ID{} || a.Part.ID == f.starved) {
-			starved = a.Part.ID
+		if isFull && len(partitionBatches(data, a.At)) == 0 && r.resp.Partitions[a.At].End > a.Part.Fetch {
+			f.starvation.NoteStarved(a.Part.ID)
 		}
 	}
-	if r.plan.Lane == replica.Full && (starved != f.starved || starved == partition.ID{}) {
-		f.starved = starved
-		f.minTimeout = min(f.minTimeout, 2*now.Sub(r.sentAt))
+	if isFull {
+		f.starvation.EndResponse(now.Sub(r.sentAt))
 	}
 	f.scheduler.RecordUpdates(now, &r.plan)
 	f.unlockAndExecute(actions)

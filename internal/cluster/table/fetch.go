@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/starvation"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -47,7 +48,8 @@ type streamID struct {
 
 type stream struct {
 	pace.Pace
-	busy bool
+	starvation starvation.Guard
+	busy       bool
 
 	order fetchOrder
 
@@ -60,10 +62,9 @@ type requestStatus struct {
 	inFlight bool
 	backoff  time.Duration
 	retryAt  time.Time
-	timeout  time.Duration // for the next batch; the stream's own shrinks whenever a smaller one arrives
-	err      error         // a failure that retrying is unlikely to fix
-	lag      log.Offset    // offsets left to read after the last response; zero for a sweep
-	skips    int           // consecutive responses that had no space for those offsets
+	err      error      // a failure that retrying is unlikely to fix
+	lag      log.Offset // offsets left to read after the last response; zero for a sweep
+	skips    int        // consecutive responses that had no space for those offsets
 }
 
 func (c *cursor) statusOf(sweep bool) *requestStatus {
@@ -195,9 +196,8 @@ func (f *fetcher) startFetch(ctx context.Context, id streamID, requests []reques
 	out := &fetch{streamID: id, requests: s.order.arrange(requests, id.sweep)}
 	req := partition.ReadRequest{MaxWaitMs: int32(fetchMaxWait.Milliseconds()), MinBytes: 1, MaxBytes: int32(s.Bytes())}
 	positions := make([]log.Offset, len(requests))
-	timeout := s.Limit()
+	timeout := s.starvation.Timeout(s.Limit())
 	for i, r := range out.requests {
-		timeout = max(timeout, r.cursor.statusOf(id.sweep).timeout)
 		req.Partitions = append(req.Partitions, partition.ReadPartition{ID: r.cursor.Source.ID, Epoch: r.epoch, From: r.from, MaxBytes: req.MaxBytes})
 		if !id.sweep {
 			positions[i] = r.cursor.Next
@@ -251,6 +251,7 @@ func (f *fetcher) handleFetch(done *fetch) {
 		s.Arrived(bytes, done.took)
 	} else if done.timedOut {
 		s.TimedOut()
+		s.starvation.TimedOut(fetchTimeout)
 	}
 	now := time.Now()
 	for i, r := range done.requests {
@@ -262,12 +263,10 @@ func (f *fetcher) handleFetch(done *fetch) {
 		err := errRetry
 		if done.err == nil {
 			err = f.handleAnswer(done.sweep, r, done.answers[i], done.data[i])
-		} else if done.timedOut {
-			status.timeout = min(max(2*status.timeout, fetchTimeout/2), pace.Longest)
 		}
 		if err == nil {
-			if !isRepeat && len(done.data[i]) > 0 || r.from >= done.answers[i].Stable() {
-				status.timeout = min(status.timeout, 4*done.took)
+			if (isRepeat || len(done.data[i]) == 0) && r.from < done.answers[i].Stable() {
+				s.starvation.NoteStarved(c.Source.ID)
 			}
 			status.backoff, status.err = 0, nil
 			continue
@@ -280,6 +279,9 @@ func (f *fetcher) handleFetch(done *fetch) {
 		}
 		status.backoff = min(max(2*status.backoff, initialBackoff), maxBackoff)
 		status.retryAt = now.Add(status.backoff)
+	}
+	if done.err == nil {
+		s.starvation.EndResponse(done.took)
 	}
 	s.order.noteResponse(done)
 }
