@@ -14,10 +14,12 @@ import (
 // records that were committed before the iteration began, and then ends. Its cost depends on those records, not on the
 // size of the partition. Deleted and expired records count as absent.
 //
-// The topic must have TopicConfig.KeyHistory. Otherwise the error matches [ErrInvalidTopic].
+// The topic must have TopicConfig.KeyHistory. Otherwise the error matches [ErrInvalidTopic]. If from follows a record
+// that a restore has lost, it matches [ErrOutOfRange].
 //
 // History waits for a leader. It waits for an open transaction only if that has written the key before a committed
-// record. If ctx ends first, the iterator yields an error that matches the context's.
+// record. In a handler, it waits until the output of earlier calls is committed, and so does
+// [Producer.SendIfUnchanged]. If ctx ends first, the iterator yields an error that matches the context's.
 func (t *Topic) History(ctx context.Context, key []byte, from Offset) iter.Seq2[Record, error] {
 	return convertRecords(cluster.Scanner{Router: t.router}.History(ctx, t.name, bytes.Clone(key), from))
 }
@@ -41,6 +43,11 @@ func (t *Topic) History(ctx context.Context, key []byte, from Offset) iter.Seq2[
 //
 // Like [Producer.SendIf], it needs an idempotent producer, which is the default. It ignores the producer's Partitioner.
 func (p *Producer) SendIfUnchanged(ctx context.Context, last Offset, recs []Record) ([]Record, error) {
+	if len(recs) > 0 {
+		if err := cluster.AwaitBufferedOutput(ctx, recs[0].Topic); err != nil {
+			return nil, wrapSendError(err)
+		}
+	}
 	in := make([]produce.Record, len(recs))
 	for i := range recs {
 		in[i] = recs[i].toProducerRecord()

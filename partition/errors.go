@@ -66,7 +66,7 @@ const (
 	GroupNotEmpty        Code = 56 // permanent: the group still has members
 	FencedInstance       Code = 57 // another member has taken over the instance ID; stop
 	UnreleasedInstance   Code = 58 // another member holds the instance ID; retry after its session has ended
-	WrongPartition       Code = 59 // a record for a topic with KeyHistory is not in its key's partition; nothing was written
+	WrongPartition       Code = 59 // a record for a topic with KeyHistory is not in its key's partition; only clients report it
 	OutOfSequence        Code = 60 // the producer's previous batch is missing; nothing was written
 	UnknownProducer      Code = 61 // the log may have expired the producer's state; nothing was written
 	StaleProducer        Code = 62 // the log has a newer epoch of the producer; nothing was written

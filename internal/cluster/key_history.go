@@ -3,9 +3,9 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
-	"math"
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/acl"
@@ -20,7 +20,10 @@ import (
 func (s Scanner) History(ctx context.Context, topic string, key []byte, from log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
 		id, err := s.Router.partitionOfKey(ctx, topic, key)
-		req := keyhistory.Request{ID: id, Key: key, From: max(from, 0), Until: math.MaxInt64}
+		if err == nil {
+			err = AwaitBufferedOutput(ctx, topic)
+		}
+		req := keyhistory.Request{ID: id, Key: key, From: max(from, 0), Until: keyhistory.NoLimit}
 		for err == nil && req.From < req.Until {
 			var resp keyhistory.Response
 			if resp, err = s.Router.readHistoryPage(ctx, topic, req); err != nil {
@@ -34,6 +37,9 @@ func (s Scanner) History(ctx context.Context, topic string, key []byte, from log
 				}
 			}
 			req.From, req.Until = resp.Next, resp.Until
+		}
+		if errors.Is(err, partition.OutOfRange) {
+			err = fmt.Errorf("%w: a restore has lost the records before offset %d: discard your snapshot, and read the history from the start", err, from)
 		}
 		if err != nil {
 			yield(consume.Record{}, err)

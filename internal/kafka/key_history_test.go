@@ -47,7 +47,7 @@ func TestProduceResponseNamesRecordsThatKeyHistoryRejects(t *testing.T) {
 			remedy string
 		}{
 			{nil, partition.MissingKey, "KeyHistory needs a key"},
-			{keyOf[0], partition.WrongPartition, "Murmur2"},
+			{keyOf[0], partition.MissingKey, "Murmur2"},
 		} {
 			var b log.Builder
 			b.Append(time.Now().UnixMilli(), keyOf[1], nil, nil)

@@ -64,10 +64,7 @@ func (l *Listener) reportRejection(ctx context.Context, w *partitionWrite, batch
 		if batchheader.ChecksumMatches(batch) {
 			resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.InvalidRecord, "the batch has a valid checksum, but its header or a record is malformed")
 		}
-	case partition.MissingKey, partition.WrongPartition, partition.InvalidTimestamp, partition.TimestampTooOld:
-		if code == partition.MissingKey && topic.KeyHistory {
-			resp.ErrorMessage = new(keyhistory.ErrMissingKey.Error())
-		}
+	case partition.MissingKey, partition.InvalidTimestamp, partition.TimestampTooOld:
 		l.listInvalidRecords(ctx, w, batch)
 	default:
 	}
@@ -99,6 +96,9 @@ func (l *Listener) listInvalidRecords(ctx context.Context, w *partitionWrite, ba
 			return
 		case keyErr != nil:
 			invalid.ErrorMessage = new(keyErr.Error())
+			if resp.ErrorCode == errcode.InvalidRecord { // the leader's code does not tell the cause
+				resp.ErrorMessage = invalid.ErrorMessage
+			}
 		case topic.Compact && rec.Key == nil:
 			invalid.ErrorMessage = &missingKey
 		case rec.Timestamp != -1 && (rec.Timestamp < earliest || rec.Timestamp > latest):

@@ -9,8 +9,13 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// MaxRecords limits the records of a response.
-const MaxRecords = 8192
+const (
+	// MaxRecords limits the records of a response.
+	MaxRecords = 8192
+
+	// NoLimit is the Until of the first request for a history.
+	NoLimit log.Offset = math.MaxInt64
+)
 
 // A Request asks a leader for the next committed records of a key.
 type Request struct {
@@ -43,7 +48,8 @@ type Record struct {
 
 // A Response answers a [Request].
 type Response struct {
-	// Code is NotAvailable while the next record waits for its transaction, or the index is incomplete.
+	// Code is NotAvailable while the next record waits for its transaction, or the index is incomplete. It is
+	// OutOfRange if the first request begins inside the gap that a restore has left.
 	Code    partition.Code
 	Records []Record
 	// Next and Until are the range for the next request. The history is complete if it is empty.

@@ -66,6 +66,9 @@ func (q *partitionQueue) sendIfAndClassify(ctx context.Context, b *batch, req pa
 	resp, err := q.produceIf(ctx, partition.ProduceIfRequest{ExpectedEnd: b.condition.expectedEnd, ProduceRequest: req}, data)
 	b.retry.recordAttempt(resp.ProduceResponse, err)
 	verdict, reason := b.condition.classify(PartitionEnd{Topic: q.topic.name, TopicID: q.id.Topic.String(), Partition: q.id.Partition}, resp, err)
+	if reason == errKeyUndecided && q.producer.closed.Load() { // Close must not wait for that transaction
+		verdict, reason = window.Refused, fmt.Errorf("%w while %w", ErrClosed, reason)
+	}
 	if verdict == window.Refused || reason == errKeyUndecided {
 		b.retry.lastErr = reason
 	}

@@ -53,7 +53,7 @@ func TestConditionClassifiesAttempts(t *testing.T) {
 func TestUnresolvedSendIsTakenOnceBySameRecordsAtSameOffset(t *testing.T) {
 	var u unresolvedSends
 	recs, send := []Record{{Key: []byte("k"), Value: []byte("v")}}, conditionalSend{expectedEnd: 5, batchID: window.BatchID{ID: 7}}
-	u.add(send, recs)
+	u.add(send, recs, maxUnresolvedSends)
 	for _, other := range [][]Record{
 		{{Key: []byte("kv")}}, {recs[0], recs[0]}, {{Key: []byte("k"), Value: []byte("v"), Headers: []log.Header{{Key: "h"}}}},
 	} {
@@ -72,8 +72,11 @@ func TestUnresolvedSendIsTakenOnceBySameRecordsAtSameOffset(t *testing.T) {
 func TestUnresolvedSendsEvictOldest(t *testing.T) {
 	var u unresolvedSends
 	for end := range log.Offset(maxUnresolvedSends + 1) {
-		u.add(conditionalSend{expectedEnd: end}, []Record{{}})
+		u.add(conditionalSend{expectedEnd: end}, []Record{{}}, maxUnresolvedSends)
 	}
-	require.Len(t, u.sends, maxUnresolvedSends)
-	require.EqualValues(t, 1, u.sends[0].expectedEnd)
+	require.Len(t, u.byArguments, maxUnresolvedSends)
+	for end, want := range []bool{false, true} {
+		_, ok := u.take(log.Offset(end), []Record{{}})
+		require.Equal(t, want, ok)
+	}
 }

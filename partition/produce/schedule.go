@@ -35,6 +35,8 @@ func scheduleProblem(delay time.Duration, cfg partition.TopicConfig) string {
 		return "a record can be scheduled at most 366 days ahead"
 	case cfg.Retention == 0:
 		return "the topic's Retention is unknown; allow this client to read the topic's configuration"
+	case cfg.KeyHistory:
+		return "handlers would get it after later records of its key's history; delay it with service.After instead"
 	case cfg.Compact:
 		return "compaction could remove it earlier; send it to a topic that is not compacted"
 	case cfg.RetentionBytes > 0 && !cfg.HasDefaultSize(): // an in-memory broker keeps nothing for certain

@@ -59,7 +59,7 @@ func (p *Producer) queueForKey(ctx context.Context, recs []Record) (*partitionQu
 			return nil, keyhistory.ErrMissingKey
 		}
 		if recs[i].Topic != recs[0].Topic || !bytes.Equal(recs[i].Key, recs[0].Key) {
-			return nil, fmt.Errorf("record %d has another topic or key than the first: use a transaction for several keys", i)
+			return nil, fmt.Errorf("record %d has another topic or key than the first, but the condition covers only one key", i)
 		}
 	}
 	t := p.currentTopic(recs[0].Topic)

@@ -35,21 +35,19 @@ func (c *Replica) appendFor(p *Producer, b log.Batch) (Appended, error) {
 	if len(b) > int(c.maxBatchBytes.Load())+log.BatchOverhead {
 		return Appended{}, fmt.Errorf("%w: %d bytes", log.ErrTooLarge, len(b))
 	}
-	if !p.Unsequenced {
-		first, known, err := c.Log.CheckProducer(b)
-		if err != nil && !c.resumesProducer(p, err) {
-			return Appended{}, err
-		}
-		if known {
-			return Appended{First: first, End: first + log.Offset(b.Count()), Known: true}, nil
-		}
+	first, known, err := c.Log.CheckProducer(b)
+	if err != nil && !p.Unsequenced && !c.resumesProducer(p, err) {
+		return Appended{}, err
+	}
+	if known {
+		return Appended{First: first, End: first + log.Offset(b.Count()), Known: true}, nil
 	}
 	if h, ok := c.host.(spaceChecker); ok {
 		if err := h.CheckSpace(b); err != nil {
 			return Appended{}, err
 		}
 	}
-	first, err := c.Log.Append(c.Leader.Epoch(), b)
+	first, err = c.Log.Append(c.Leader.Epoch(), b)
 	return Appended{First: first, End: c.Log.End()}, err
 }
 

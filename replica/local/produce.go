@@ -23,7 +23,7 @@ type Producer struct {
 	// ends elsewhere, Produce appends nothing, sets First and End to the actual end, and the request
 	// waits until that is committed.
 	ExpectedEnd *log.Offset
-	// Unsequenced skips the check of the producer's sequence, because the host has ruled out a duplicate.
+	// Unsequenced lets the batch have any sequence. It still counts as a duplicate of a recent batch with the same.
 	Unsequenced bool
 	// Join is the coordinator's response for a transactional batch, or zero if it has not been asked.
 	// If Produce refuses the batch for lack of one, it sets NeedsJoin.

@@ -30,6 +30,11 @@ func (n *Node) HandleKeyHistory(ctx context.Context, req keyhistory.Request) key
 	if code := r.awaitCommit(ctx, role, role.Begin); code != partition.OK {
 		return keyhistory.Response{Code: code}
 	}
+	if req.Until == keyhistory.NoLimit {
+		if code := r.checkStartOfHistory(ctx, role, req); code != partition.OK {
+			return keyhistory.Response{Code: code}
+		}
+	}
 	req.Until = min(req.Until, r.HighWatermark())
 	page, code := r.readHistoryPage(ctx, role, req)
 	if code != partition.OK {
@@ -44,6 +49,20 @@ func (n *Node) HandleKeyHistory(ctx context.Context, req keyhistory.Request) key
 		return keyhistory.Response{Code: partition.NotAvailable}
 	}
 	return keyhistory.Response{Records: page.Records, Next: page.Next, Until: req.Until}
+}
+
+// checkStartOfHistory returns OutOfRange if the caller continues a history whose end a restore has lost. It would
+// otherwise add the key's new records to a state that no longer exists.
+func (r *Replica) checkStartOfHistory(ctx context.Context, role *local.Role, req keyhistory.Request) partition.Code {
+	var isLost bool
+	err := r.useKeyIndex(ctx, func(k *keyIndexer) (err error) {
+		isLost, err = k.index.FollowsLostRecord(ctx, req.Key, req.From)
+		return err
+	})
+	if code := r.keyIndexResult(role, err); code != partition.OK || !isLost {
+		return code
+	}
+	return partition.OutOfRange
 }
 
 // readHistoryPage leaves half of the request's time for the rest of it.

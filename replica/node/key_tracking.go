@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/samsalog/samsa/internal/keyhistory"
@@ -13,6 +12,10 @@ import (
 
 // This file has the part of each append to a topic with KeyHistory: rules E1 and E6 of package keyhistory.
 
+// misplacedKey also rejects a key in the wrong partition. Only clients that do not check their keys get it, and
+// earlier releases would retry after a code that they do not know.
+const misplacedKey = partition.MissingKey
+
 // validateKeys checks that the records of a valid batch belong in the partition, and returns their keys. It returns
 // nil unless the topic has KeyHistory.
 func (r *Replica) validateKeys(ctx context.Context, b log.Batch) ([]keyhistory.KeyID, partition.Code) {
@@ -22,8 +25,8 @@ func (r *Replica) validateKeys(ctx context.Context, b log.Batch) ([]keyhistory.K
 	}
 	keys := make([]keyhistory.KeyID, 0, min(b.Count(), len(b)))
 	code := r.forEachKey(ctx, b, func(key []byte) partition.Code {
-		if code, rejected := errors.AsType[partition.Code](placement.Check(key)); rejected {
-			return code
+		if placement.Check(key) != nil {
+			return misplacedKey
 		}
 		keys = append(keys, keyhistory.IDOf(key))
 		return partition.OK

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/samsalog/samsa/internal/keyhistory"
@@ -58,8 +57,8 @@ func (a *keyAppend) validate(ctx context.Context) (code partition.Code) {
 		return code
 	}
 	return a.replica.forEachKey(ctx, a.batch, func(key []byte) partition.Code {
-		if code, rejected := errors.AsType[partition.Code](placement.Check(key)); rejected {
-			return code
+		if placement.Check(key) != nil {
+			return misplacedKey
 		}
 		if a.key == nil {
 			a.key = bytes.Clone(key)

@@ -42,7 +42,7 @@ type Config struct {
 	BatchSize int
 
 	// Attempts is the number of times a record is passed to the handler before it becomes a dead
-	// letter. -1 means no limit.
+	// letter. -1 means no limit. On a topic with KeyHistory, that includes a record that cannot be decoded.
 	//
 	// Zero means 10.
 	Attempts int

@@ -17,7 +17,7 @@ const (
 // The rules whose violation needs a race have their mistakes in internal/test/interop/linearizability.
 var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
 	{Name: "E1: the leader accepts any key", Test: "LeaderRejects",
-		Edits: overlay.Replace(trackingFile, "placement.Check(key)); rejected", "@ && false")},
+		Edits: overlay.Replace(trackingFile, "placement.Check(key) != nil", "@ && false")},
 	{Name: "E5: calls must arrive in order", Test: "NotFailedByLaterCalls",
 		Edits: overlay.Replace("replica/node/produce_if_key.go", "o.Unsequenced = true", "")},
 	{Name: "E7: an open transaction fails the call", Test: "DelaysOnlyItsKey",

@@ -290,23 +290,46 @@ func TestLeaderRejectsRecordsOutsideTheirKeysPartition(t *testing.T) {
 		}
 		req := partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, PerKey: true}
 		for _, c := range []log.Compression{log.NoCompression, log.Zstd} {
-			for want, batch := range map[partition.Code]log.Batch{
-				partition.MissingKey:     batchOf(c, keys[0][0], nil),
-				partition.WrongPartition: batchOf(c, keys[0][0], keys[1][0]),
-			} {
-				resp, err := router.Produce(s.ctx, req, batch)
+			for _, misplaced := range [][]byte{nil, keys[1][0]} {
+				resp, err := router.Produce(s.ctx, req, batchOf(c, keys[0][0], misplaced))
 				require.NoError(s, err)
-				require.Equal(s, want, resp.Code)
+				require.Equal(s, partition.MissingKey, resp.Code)
 			}
 		}
 		for want, batch := range map[partition.Code]log.Batch{
-			partition.WrongPartition: batchOf(log.NoCompression, keys[1][0]),
-			partition.Malformed:      batchOf(log.NoCompression, keys[0][0], keys[0][1]),
+			partition.MissingKey: batchOf(log.NoCompression, keys[1][0]),
+			partition.Malformed:  batchOf(log.NoCompression, keys[0][0], keys[0][1]),
 		} {
 			resp, err := router.ProduceIf(s.ctx, partition.ProduceIfRequest{ProduceRequest: req}, batch)
 			require.NoError(s, err)
 			require.Equal(s, want, resp.Code)
 		}
 		s.requireHistory(string(keys[0][0]))
+	})
+}
+
+func TestRepeatedCallFindsItsOwnDeletedWrite(t *testing.T) {
+	withStore(t, 1, samsa.TopicConfig{}, func(s *store) {
+		s.losesResponses.Store(true)
+		_, err := s.sendAfter(-1, "ann", "1")
+		require.ErrorIs(s, err, samsa.ErrOutcomeUnknown)
+		s.losesResponses.Store(false)
+		_, err = s.client.Topic(events).Partition(0).DeleteBefore(s.ctx, -1)
+		require.NoError(s, err)
+		require.Zero(s, s.mustSendAfter(-1, "ann", "1"))
+		s.requireHistory("ann")
+	})
+}
+
+func TestCloseEndsACallThatWaitsForATransaction(t *testing.T) {
+	withStore(t, 1, samsa.TopicConfig{}, func(s *store) {
+		defer s.beginTransaction("ann", "1")(false)
+		result := inBackground(func() error {
+			_, err := s.sendAfter(-1, "ann", "2")
+			return err
+		})
+		time.Sleep(time.Second)
+		require.Less(s, timeOf(func() { require.NoError(s, s.producer.Close()) }), time.Second)
+		require.ErrorIs(s, <-result, samsa.ErrClosed)
 	})
 }

@@ -155,3 +155,25 @@ func (x *Index) InspectInMemory(key []byte, last, end log.Offset) (_ keyhistory.
 	ok = last >= 0 && x.checkpoint.end >= end && x.recent[x.salt.hash(key)] == newLocation(last, false) && x.checkpoint.holds(x.cfg.Log)
 	return keyhistory.State{Last: keyhistory.Committed, End: x.checkpoint.end}, ok
 }
+
+// minRestoreGap is the size from which a batch without records counts as the gap of a restore, instead of as aborted
+// records that the archive has omitted.
+const minRestoreGap = 100_000
+
+// FollowsLostRecord reports whether from is inside the gap of a restore. It reads no batch if the key has a record
+// just before from.
+func (x *Index) FollowsLostRecord(ctx context.Context, key []byte, from log.Offset) (isInGap bool, _ error) {
+	if from <= x.cfg.Log.FirstUndeletedOffset() || from >= x.cfg.HighWatermark() {
+		return false, nil
+	}
+	c := x.newCursor(key, from-1, from, minSearchLimit)
+	if at, err := c.peek(ctx); at != nowhere || err != nil {
+		return false, err
+	}
+	err := x.cfg.Budget.scans.run(ctx, func() error {
+		b, err := c.readBatch(from)
+		isInGap = err == nil && b.Count() == 0 && b.First() < from && b.Next()-b.First() >= minRestoreGap
+		return err
+	})
+	return isInGap, err
+}

@@ -41,7 +41,7 @@ func TestLongHistoryCostsOtherKeysFewReads(t *testing.T) {
 			s, _ := r.inspect(numberedKey(i), log.Offset(i))
 			require.Equal(t, keyhistory.State{Last: keyhistory.Committed, End: long + others}, s)
 		})
-		require.Less(t, read, int64(200*blockSize)) // the long history fills 4,700 blocks
+		require.Less(t, read, int64(120*blockSize)) // the long history fills 4,700 blocks
 	}
 	require.Len(t, r.readHistory("long", 0, math.MaxInt).Records, long)
 	for last := range log.Offset(2 * entriesPerBlock) { // some are at the end of a block

@@ -89,46 +89,47 @@ func (r *runReader) find(h hash) (location, error) {
 	return nowhere, nil
 }
 
-// seek makes next continue with the first entry that is not less than target. It bisects the full blocks from the home
-// on, because one key of a history can fill any number of them.
-func (r *runReader) seek(target entry) error {
-	low, high := r.run.home(target.hash), r.run.blocks // the block that is sought is in this range
-	for step := int64(1); low < high; step *= 2 {
+// seek returns the number of the first block that may have target or a later entry of its hash. It bisects the full
+// blocks from the home on, because one key of a history can fill any number of them.
+func (r *runReader) seek(target entry) (int64, error) {
+	low, high := r.run.home(target.hash), r.run.blocks
+	for step := int64(1); low < high; step = min(2*step, r.run.blocks) {
 		probe := low + min(step-1, (high-low)/2)
 		entries, err := r.block(probe)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		isFull := len(entries) == entriesPerBlock*entrySize
-		if isFull && compareEntries(decodeEntry(entries[len(entries)-entrySize:]), target) < 0 {
+		if isFull(entries) && compareEntries(decodeEntry(entries[len(entries)-entrySize:]), target) < 0 {
 			low = probe + 1
 		} else {
 			high = probe
 		}
-		step = min(step, r.run.blocks)
 	}
-	var err error
-	r.current = low
-	r.unread, err = r.block(low)
-	for len(r.unread) > 0 && compareEntries(decodeEntry(r.unread), target) < 0 {
-		r.unread = r.unread[entrySize:]
-	}
-	return err
+	return low, nil
 }
+
+// isFull reports whether the entries of a block may continue in the next.
+func isFull(entries []byte) bool { return len(entries) == entriesPerBlock*entrySize }
 
 // appendLocations appends the locations of target's hash from target on, until dst has limit elements.
 func (r *runReader) appendLocations(dst []location, target entry, limit int) ([]location, error) {
-	if err := r.seek(target); err != nil {
-		return nil, err
-	}
-	for len(dst) < limit {
-		e, err := r.next()
-		if err != nil || e.location == nowhere || e.hash != target.hash {
-			return dst, err
+	number, err := r.seek(target)
+	for more := true; more && err == nil && number <= r.run.blocks; number++ {
+		var entries []byte
+		entries, err = r.block(number)
+		for rest := entries; len(rest) > 0; rest = rest[entrySize:] {
+			e := decodeEntry(rest)
+			if compareEntries(e, target) < 0 {
+				continue
+			}
+			if e.hash != target.hash || len(dst) == limit {
+				return dst, nil
+			}
+			dst = append(dst, e.location)
 		}
-		dst = append(dst, e.location)
+		more = isFull(entries)
 	}
-	return dst, nil
+	return dst, err
 }
 
 // next returns the run's entries in order, and then one whose location is nowhere.
