@@ -403,9 +403,7 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 		if !p.removed && p.generation == p.requestGeneration {
 			c.handlePartitionResponse(f, p, a.ReadAnswer, batches[i], batchErrs[i], now)
 		}
-		if a.Code == partition.OK && len(data[i]) == 0 && p.fetchOffset < a.Stable() {
-			f.limits.starvation.NoteStarved(p.id)
-		}
+		f.limits.starvation.Note(p.id, a.Code == partition.OK && len(data[i]) == 0 && p.fetchOffset < a.Stable())
 		if p.bufferedBytes == before {
 			c.fetch.queue.push(p)
 			continue
@@ -465,7 +463,7 @@ func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Tim
 	case f.timedOut:
 		wasLongest := l.timeout() >= pace.Longest
 		l.TimedOut()
-		l.starvation.TimedOut(baseRequestTimeout)
+		l.starvation.TimedOut(2 * baseRequestTimeout)
 		if !wasLongest { // otherwise the warnings would go on for the whole outage
 			c.cfg.Logger.Warn("fetch timed out", "broker", f.broker, "waited", took,
 				"next_bytes", l.Bytes(), "next_limit", c.cfg.MaxWait+l.timeout())

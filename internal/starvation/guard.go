@@ -12,39 +12,51 @@ import (
 	"github.com/samsalog/samsa/partition/pace"
 )
 
-// firstTimeoutDivisor makes the least timeout begin far below the normal one, so that random loss has little effect.
-const firstTimeoutDivisor = 8
+// maxAbsences is the number of consecutive responses without the starved partition after which it is forgotten. It may
+// be absent because it waits for a retry, or because it is no longer fetched.
+const maxAbsences = 32
 
 // A Guard applies that rule to the fetches from one broker, for one starved partition at a time. The zero value is
 // ready to use. It is not safe for concurrent use.
 type Guard struct {
 	starved    partition.ID // zero if there is none
-	next       partition.ID // the value of starved after the current response
+	absences   int
 	minTimeout time.Duration
+
+	// These describe the current response.
+	firstStarved partition.ID
+	isServed     bool // the starved partition is no longer starved
 }
 
 // Timeout returns the timeout of the next fetch, given that of its pace.
 func (g *Guard) Timeout(paced time.Duration) time.Duration { return max(paced, g.minTimeout) }
 
-// TimedOut records that a fetch has timed out. normal is the timeout on a healthy link.
-func (g *Guard) TimedOut(normal time.Duration) {
+// TimedOut records that a fetch has timed out. first is the value from which the least timeout doubles.
+func (g *Guard) TimedOut(first time.Duration) {
 	if g.starved != (partition.ID{}) {
-		g.minTimeout = min(max(2*g.minTimeout, normal/firstTimeoutDivisor), pace.Longest)
+		g.minTimeout = min(max(2*g.minTimeout, first), pace.Longest)
 	}
 }
 
-// NoteStarved records a starved partition of the current response. Call it in the order of the response.
-func (g *Guard) NoteStarved(id partition.ID) {
-	if g.next == (partition.ID{}) || id == g.starved {
-		g.next = id
+// Note records a partition of the current response. Call it in the order of the response.
+func (g *Guard) Note(id partition.ID, isStarved bool) {
+	if id == g.starved {
+		g.absences = 0
+		g.isServed = !isStarved
+	}
+	if isStarved && g.firstStarved == (partition.ID{}) {
+		g.firstStarved = id
 	}
 }
 
-// EndResponse follows the calls of NoteStarved for a response, if any. took is the duration of its fetch.
+// EndResponse follows the calls of Note for a response. took is the duration of its fetch.
 func (g *Guard) EndResponse(took time.Duration) {
-	if g.next != g.starved || g.next == (partition.ID{}) {
+	g.absences++
+	if g.starved == (partition.ID{}) || g.isServed || g.absences > maxAbsences {
+		g.starved = g.firstStarved
+		g.absences = 0
 		g.minTimeout = min(g.minTimeout, 2*took)
 	}
-	g.starved = g.next
-	g.next = partition.ID{}
+	g.firstStarved = partition.ID{}
+	g.isServed = false
 }

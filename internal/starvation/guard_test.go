@@ -1,6 +1,7 @@
 package starvation
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -17,18 +18,19 @@ var (
 	other = partition.ID{Topic: partition.UUID{2}}
 )
 
+// respond records a response with both partitions.
 func (g *Guard) respond(took time.Duration, starved ...partition.ID) {
-	for _, id := range starved {
-		g.NoteStarved(id)
+	for _, id := range []partition.ID{other, large} {
+		g.Note(id, slices.Contains(starved, id))
 	}
 	g.EndResponse(took)
 }
 
 func TestTimeoutGrowsUntilTheStarvedPartitionIsServed(t *testing.T) {
 	var g Guard
-	g.respond(time.Millisecond, large, other)
+	g.respond(time.Millisecond, large)
 	for _, want := range []time.Duration{1, 2, 4, 8, 16, 32} {
-		g.TimedOut(normal)
+		g.TimedOut(time.Second)
 		g.respond(time.Millisecond, other, large)
 		require.Equal(t, want*time.Second, g.Timeout(0))
 	}
@@ -42,7 +44,7 @@ func TestTimeoutStaysWithoutAStarvedPartition(t *testing.T) {
 	var g Guard
 	g.respond(time.Millisecond)
 	for range 10 {
-		g.TimedOut(normal)
+		g.TimedOut(time.Second)
 	}
 	require.Equal(t, normal, g.Timeout(normal))
 }
@@ -51,7 +53,19 @@ func TestTimeoutHasALimit(t *testing.T) {
 	var g Guard
 	g.respond(time.Millisecond, large)
 	for range 100 {
-		g.TimedOut(normal)
+		g.TimedOut(time.Second)
 	}
 	require.Equal(t, pace.Longest, g.Timeout(normal))
+}
+
+func TestAbsentPartitionIsForgottenOnlyAfterManyResponses(t *testing.T) {
+	var g Guard
+	g.respond(time.Millisecond, large)
+	g.TimedOut(time.Minute)
+	for range maxAbsences {
+		g.EndResponse(time.Millisecond)
+	}
+	require.Equal(t, time.Minute, g.Timeout(normal))
+	g.EndResponse(time.Millisecond)
+	require.Equal(t, normal, g.Timeout(normal))
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"

@@ -318,7 +318,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if kind == replica.Full { // a partition that falls behind leaves the ISR, and then uses this loop
-		f.starvation.TimedOut(f.cfg.CallTimeout)
+		f.starvation.TimedOut(f.cfg.CallTimeout / 8) // starts low, so that random loss has little effect
 	}
 	if f.adaptiveLimits != c.limitsAtCallStart {
 		return // the other loop also timed out, and has already adapted the limits

@@ -155,8 +155,8 @@ func (f *fetcher) reportResponseToScheduler(now time.Time, r *fetchRound, data [
 	for i := range r.plan.Asks {
 		a := &r.plan.Asks[i]
 		a.News = r.resp.Partitions[a.At].HasUpdate(partitionBatches(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
-		if isFull && len(partitionBatches(data, a.At)) == 0 && r.resp.Partitions[a.At].End > a.Part.Fetch {
-			f.starvation.NoteStarved(a.Part.ID)
+		if isFull {
+			f.starvation.Note(a.Part.ID, len(partitionBatches(data, a.At)) == 0 && r.resp.Partitions[a.At].End > a.Part.Fetch)
 		}
 	}
 	if isFull {

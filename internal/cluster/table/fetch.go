@@ -265,9 +265,7 @@ func (f *fetcher) handleFetch(done *fetch) {
 			err = f.handleAnswer(done.sweep, r, done.answers[i], done.data[i])
 		}
 		if err == nil {
-			if (isRepeat || len(done.data[i]) == 0) && r.from < done.answers[i].Stable() {
-				s.starvation.NoteStarved(c.Source.ID)
-			}
+			s.starvation.Note(c.Source.ID, (isRepeat || len(done.data[i]) == 0) && r.from < done.answers[i].Stable())
 			status.backoff, status.err = 0, nil
 			continue
 		}
