@@ -74,7 +74,7 @@ func (r *Replica) readHistoryPage(ctx context.Context, role *local.Role, req key
 	read := func(k *keyIndexer) (err error) {
 		page, err = k.index.ReadHistory(readCtx, q)
 		if len(page.Records) > 0 || page.Next > q.From && readCtx.Err() != nil {
-			return nil // a lasting error recurs with the next request
+			err = nil // a lasting error recurs with the next request
 		}
 		return err
 	}

@@ -34,6 +34,7 @@ func (o *invariantChecker) checkAppendOutcome(b *conditionalBatch, resp partitio
 		truthful = resp.End < expected
 	case partition.AppendUnverifiable:
 		truthful = resp.End > expected
+	case partition.AppendUndecided: // only a condition on a key has this outcome
 	}
 	if !truthful || resp.End > p.highWatermark {
 		o.w.reportViolation("I42", "a batch for offset %d of %s (committed: %t) gets outcome %d with offset %d and end %d; the high watermark is %d",
