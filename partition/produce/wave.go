@@ -19,7 +19,7 @@ import (
 
 const (
 	// minSyncCallsForWaves is the number of waiting SendSync calls from which waves gain more than they cost.
-	minSyncCallsForWaves = 32
+	minSyncCallsForWaves = 64
 
 	// maxWaveWait limits the wait for a response.
 	maxWaveWait = 100 * time.Millisecond
