@@ -222,7 +222,8 @@ func TestConsumeKeyCostDoesNotGrowWithPartition(t *testing.T) {
 	for _, flags := range []string{"-from start -until now", "-last 5", "-from start", "-partition PARTITION -from 0"} {
 		small := countReads(flags, 30)
 		require.Positive(t, small, flags)
-		require.Equal(t, small, countReads(flags, 90), flags)
+		// The polls for new records vary with the order of goroutines. A scan would add a request for each of 24 MB.
+		require.Less(t, countReads(flags, 150), small+10, flags)
 	}
 }
 
