@@ -76,7 +76,8 @@ func (u *unresolvedSends) remove(args sendArguments) (conditionalSend, bool) {
 	if len(elements) == 0 {
 		return conditionalSend{}, false
 	}
-	if u.byArguments[args] = elements[1:]; len(elements) == 1 {
+	u.byArguments[args] = elements[1:]
+	if len(elements) == 1 {
 		delete(u.byArguments, args)
 	}
 	return u.sends.Remove(elements[0]).(conditionalSend), true

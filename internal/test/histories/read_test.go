@@ -94,7 +94,8 @@ func TestHistoryEndsAlthoughItsKeyGrows(t *testing.T) {
 		count := 0
 		for _, err := range s.client.Topic(events).History(s.ctx, []byte("ann"), 0) {
 			require.NoError(s, err)
-			if count++; count%1000 == 0 {
+			count++
+			if count%1000 == 0 {
 				s.send("ann", "later")
 			}
 		}

@@ -47,7 +47,8 @@ func (x *Index) ReadHistory(ctx context.Context, q HistoryQuery) (page Page, err
 			break
 		}
 		err = c.withBatch(ctx, at, func(b log.Batch, presence keyhistory.Presence) (err error) {
-			if isBlocked = presence == keyhistory.Undecided; !isBlocked {
+			isBlocked = presence == keyhistory.Undecided
+			if !isBlocked {
 				isFull, err = page.addRecords(c, b, &q)
 			}
 			return err
