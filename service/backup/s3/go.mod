@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/minio/minio-go/v7 v7.4.1
-	github.com/samsalog/samsa v0.0.0-20270104030104-de48b9ddca62
+	github.com/samsalog/samsa v0.0.0-20270104030934-7a45397dfd5a
 	github.com/stretchr/testify v1.12.1
 )
 
