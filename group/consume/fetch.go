@@ -408,10 +408,12 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 			c.fetch.queue.push(p)
 			continue
 		}
+		p.receivedAt = now
 		c.addBufferedBytes(p, p.bufferedBytes-before)
 		c.turns.add(p)
 		filled = append(filled, p)
 	}
+	f.noteOmittedPartitions(totalBytes(data) >= int(f.request.MaxBytes))
 	f.limits.starvation.EndResponse(now.Sub(f.poll.SentAt(f.started)))
 	for _, p := range filled {
 		c.fetch.queue.push(p) // after the partitions that received nothing
@@ -422,6 +424,30 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 		s.removeSuspendedPartitions(len(requests[f.broker]) > 0)
 	}
 	chans.Notify(c.wakeDelivery)
+}
+
+// noteOmittedPartitions reports the partitions that f's response has omitted to the starvation guard. In a session, a
+// broker omits both idle partitions and those that do not fit, so they count as starved only if the response is full.
+// The caller must hold mu.
+func (f *fetchRequest) noteOmittedPartitions(isFull bool) {
+	guard := &f.limits.starvation
+	if p := f.session.pendingPartitions[guard.Starved()]; p != nil {
+		guard.Note(p.id, isFull)
+	}
+	if !isFull || !f.limits.Slow() {
+		return
+	}
+	if p := f.session.leastRecentlyServed(); p != nil {
+		guard.Note(p.id, true)
+	}
+}
+
+func totalBytes(data [][]byte) int {
+	bytes := 0
+	for _, d := range data {
+		bytes += len(d)
+	}
+	return bytes
 }
 
 // resetFetchSession ends f's session and queues its pending partitions for a new request, with a
@@ -444,10 +470,7 @@ func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Tim
 	l.caughtUp = false
 	switch {
 	case err == nil:
-		bytes := 0
-		for _, d := range data {
-			bytes += len(d)
-		}
+		bytes := totalBytes(data)
 		l.caughtUp = bytes == 0
 		if l.caughtUp && !f.bufferWasFull && l.backlogs.first() == nil {
 			l.backlogs.largestBatch = 0

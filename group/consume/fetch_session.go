@@ -70,6 +70,17 @@ func (s *fetchSession) hasPendingFetch() bool {
 	return false
 }
 
+// leastRecentlyServed returns the pending partition that has gone longest without a batch, or nil.
+func (s *fetchSession) leastRecentlyServed() *partitionState {
+	var oldest *partitionState
+	for _, p := range s.pendingPartitions {
+		if oldest == nil || cmp.Or(p.receivedAt.Compare(oldest.receivedAt), p.id.Compare(oldest.id)) < 0 {
+			oldest = p
+		}
+	}
+	return oldest
+}
+
 // nextRequest returns the next request, without its partitions. If noSession is set, a first
 // request does not open a session.
 func (s *fetchSession) nextRequest(noSession bool) partition.SessionRequest {

@@ -87,6 +87,7 @@ type partitionState struct {
 	requestEpoch        int32         // session epoch of the pending fetch
 	leader              Leader        // leader to which the last fetch was sent
 	generation          int           // incremented to invalidate pending fetches and the current batch
+	receivedAt          time.Time     // of the latest batch
 	backoff             time.Duration
 	retryAt             time.Time // no fetch is sent to failedLeader before this time
 	failedLeader        Leader    // leader that caused the current backoff

@@ -28,6 +28,9 @@ type Guard struct {
 	isServed     bool // the starved partition is no longer starved
 }
 
+// Starved returns the partition that g protects, or the zero ID if there is none.
+func (g *Guard) Starved() partition.ID { return g.starved }
+
 // Timeout returns the timeout of the next fetch, given that of its pace.
 func (g *Guard) Timeout(paced time.Duration) time.Duration { return max(paced, g.minTimeout) }
 
