@@ -90,3 +90,14 @@ func (s *FetchScheduler[C]) listCopiesLast(r *FetchRound[C]) bool {
 	r.Asks = append(r.Asks, copies...)
 	return true
 }
+
+// wakeFullLoop makes the full loop pick up a new partition. It lets a fetch that may include a copy
+// finish, because the leader hardly delays that. An interruption would discard the response in transit, so
+// partitions that join more often than the link carries one batch would stall the copy.
+func (s *FetchScheduler[C]) wakeFullLoop(actions *FetchActions) {
+	if s.copyInFlight {
+		s.loops[Full].interrupted = true // skips the backoff
+		return
+	}
+	s.loops.wake(actions, Full)
+}

@@ -143,3 +143,23 @@ func TestCopyClosestToItsEndIsListedFirst(t *testing.T) {
 		require.Equal(t, []int{2, 3, 1}, requestedReplicas(h.beginFetch(Full)))
 	}
 }
+
+func TestNewPartitionDoesNotInterruptACopy(t *testing.T) {
+	unknownBacklog := newSchedulerHarness(t, 1)
+	unknownBacklog.replicasNeedingFullFetch[1] = true
+	for name, h := range map[string]*schedulerHarness{"known backlog": newHarnessWithCopy(t), "unknown backlog": unknownBacklog} {
+		r := h.beginFetch(Full)
+		require.EqualValues(t, maxWaitWithOmittedPartitions.Milliseconds(), r.Request.MaxWaitMs, name)
+		require.Zero(t, h.addReplica(2), name)
+		backoff, _ := h.failFetch(r)
+		require.Zero(t, backoff, name)
+		require.Equal(t, interruptLoopAction(Full), h.addReplica(3), "%s: the response has ended", name)
+		require.Equal(t, []int{2, 3, 1}, requestedReplicas(h.beginFetch(Full)), name)
+	}
+}
+
+func TestRemovalOfTheLastCopyInterruptsItsFetch(t *testing.T) {
+	h := newHarnessWithCopy(t)
+	h.beginFetch(Full)
+	require.Equal(t, interruptLoopAction(Full), h.removeReplica(1))
+}

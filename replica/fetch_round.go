@@ -62,7 +62,7 @@ func (r *FetchRound[C]) addReplicas(members []*ScheduledReplica[C]) {
 }
 
 // maxWaitWithOmittedPartitions caps the wait time of a full fetch that omits some partitions, so
-// that those are polled again soon.
+// that those are polled again soon. It also applies to a copy, which new partitions do not interrupt.
 const maxWaitWithOmittedPartitions = 20 * time.Millisecond
 
 // Begin starts the next round of a loop. It returns false if there is nothing to request, in which
@@ -102,6 +102,7 @@ func (s *FetchScheduler[C]) Begin(now time.Time, r *FetchRound[C]) bool {
 // fetches to r. It reports whether there are any.
 func (s *FetchScheduler[C]) beginFullFetch(now time.Time, r *FetchRound[C]) bool {
 	s.fullFetchImminent = false // a flush from here on may be too late for this request
+	s.copyInFlight = false
 	s.full.drainIncoming(func(m *ScheduledReplica[C]) {
 		if m.fetchesIncrementally() {
 			s.moveToFullFetch(now, m)
@@ -148,13 +149,14 @@ func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.Broke
 		return actions
 	}
 	wait := s.cfg.Wait
-	if r.Lane == Full && len(parts) < polled {
+	if hasCopy || r.Lane == Full && len(parts) < polled {
 		wait = min(wait, maxWaitWithOmittedPartitions)
 	}
 	r.Request.MaxWaitMs, r.Request.MinBytes, r.Request.MaxBytes = int32(wait/time.Millisecond), 1, s.cfg.MaxBytes
 	r.Request.DeferInSession = s.active.hasMany(r.startedAt)
 	if hasCopy {
 		r.Request.MinBytes = 0
+		s.copyInFlight = true
 	}
 	if r.Lane == Incremental {
 		r.Request.Cold = true
@@ -190,7 +192,7 @@ func (s *FetchScheduler[C]) addToFetchSession(r *FetchRound[C], actions *FetchAc
 		default:
 			a.Wants = false
 			s.moveToFullFetch(r.startedAt, m)
-			s.loops.wake(actions, Full)
+			s.wakeFullLoop(actions)
 		}
 	}
 }
@@ -309,6 +311,7 @@ func (s *FetchScheduler[C]) EndRound(now time.Time, r *FetchRound[C], failed boo
 	var actions FetchActions
 	switch r.Lane {
 	case Full:
+		s.copyInFlight = false
 		if !s.loops[Incremental].running && s.full.hasIdle(s.clock(now)) {
 			s.loops.start(&actions, Incremental)
 		}

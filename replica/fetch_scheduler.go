@@ -52,6 +52,7 @@ import (
 //     partitions use incremental fetches however active they are, so that their records do not
 //     share its responses. Those that have yet to move are listed before it. A full fetch that may
 //     include a copy has a MinBytes of 0, and the caller should lower its MaxBytes to suit the link.
+//     A partition that joins the full loop does not interrupt such a fetch.
 //  9. While many partitions are active, listing them all costs more than the records. The requests
 //     then set DeferInSession, and if the leader confirms it, the in-sync partitions use incremental
 //     fetches however active they are. An earlier release does not confirm, so its followers keep
@@ -79,8 +80,9 @@ type FetchScheduler[C any] struct {
 	lastRequestSequence int64 // sequence number of the latest request
 	fullFetchImminent   bool  // the last full response had updates, so the next fetch follows at once and carries the acks
 
-	copying    bool      // the full loop is reserved for copies
-	lastCopyAt time.Time // start of the latest round with a copy
+	copying      bool      // the full loop is reserved for copies
+	copyInFlight bool      // its current request may include one
+	lastCopyAt   time.Time // start of the latest round with a copy
 
 	active                   activePartitionCounter
 	leaderDefersInSession    bool // the leader confirmed the latest request with DeferInSession
@@ -151,7 +153,7 @@ func (s *FetchScheduler[C]) Follow(now time.Time, id partition.ID, c C) (*Schedu
 	m := &ScheduledReplica[C]{replica: c, id: id}
 	s.full.add(s.clock(now), m)
 	var actions FetchActions
-	s.loops.wake(&actions, Full)
+	s.wakeFullLoop(&actions)
 	return m, actions
 }
 
@@ -187,7 +189,7 @@ func (s *FetchScheduler[C]) ForceFullFetch(m *ScheduledReplica[C]) FetchActions 
 func (s *FetchScheduler[C]) forceFullFetch(actions *FetchActions, m *ScheduledReplica[C]) {
 	if m.fetchesIncrementally() {
 		s.full.queueIncoming(m)
-		s.loops.wake(actions, Full)
+		s.wakeFullLoop(actions)
 	}
 }
 

@@ -377,6 +377,37 @@ func TestFollowerGetsLargeBatchAmongSmallOnesOnSlowLink(t *testing.T) {
 	})
 }
 
+// Live partitions keep leaving the ISR behind the large batch, and each then joins the fetch that copies it.
+func TestFollowerCopiesLargeBatchWhileOtherPartitionsFallBehind(t *testing.T) {
+	const partitions = 40
+	synctest.Test(t, func(t *testing.T) {
+		ctx, c := t.Context(), samsatest.Start(t, 3)
+		client := c.Broker(1).Client()
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "maps", Partitions: partitions}))
+		for p := range samsa.PartitionID(partitions) {
+			require.NoError(t, client.TransferLeader(ctx, "maps", p, 2))
+		}
+		producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+		require.NoError(t, err)
+		go func() {
+			for i := 0; sleep.For(ctx, 400*time.Millisecond); i++ {
+				rec := samsa.Record{Topic: "maps", Partition: samsa.PartitionID(1 + i%(partitions-1))}
+				producer.SendAsync(ctx, rec, func(samsa.Record, error) {}) // fails only when the test ends
+			}
+		}()
+		time.Sleep(3 * time.Second)
+
+		c.Bandwidth(2, 3, 2_000_000)
+		defer c.Heal()
+		_, err = producer.Send(ctx, samsa.Record{Topic: "maps", Value: make([]byte, 900_000)})
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		info, err := client.Topic("maps").Partition(0).Info(ctx)
+		require.NoError(t, err)
+		require.Len(t, info.ISR, 3)
+	})
+}
+
 // About half of these deadlines pass while a retry is in flight.
 func TestTransactionNamesFullDiskAtAnyDeadlineOnDistantLink(t *testing.T) {
 	for timeout := 750 * time.Millisecond; timeout < 2*time.Second; timeout += 237 * time.Millisecond {
