@@ -2,7 +2,7 @@
 // would: each small batch of another partition shortens its timeout again, so the large one never arrives.
 //
 // A partition is starved if it has records to fetch, but a response has none of them. While one is, each timeout
-// doubles the least timeout of the following fetches, until that partition is served.
+// doubles the minimum timeout of the following fetches, until that partition is served.
 package starvation
 
 import (
@@ -34,7 +34,7 @@ func (g *Guard) Starved() partition.ID { return g.starved }
 // Timeout returns the timeout of the next fetch, given that of its pace.
 func (g *Guard) Timeout(paced time.Duration) time.Duration { return max(paced, g.minTimeout) }
 
-// TimedOut records that a fetch has timed out. first is the value from which the least timeout doubles.
+// TimedOut records that a fetch has timed out. first is the value from which the minimum timeout doubles.
 func (g *Guard) TimedOut(first time.Duration) {
 	if g.starved != (partition.ID{}) {
 		g.minTimeout = min(max(2*g.minTimeout, first), pace.Longest)
