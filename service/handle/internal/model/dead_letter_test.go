@@ -47,6 +47,15 @@ func crashAfterWrite(ctx context.Context, m *member, call request) (transport.Fr
 	return crashBeforeWrite(ctx, m, call)
 }
 
+// crashAfterDeadLetter lets an earlier write pass, such as that of a concurrent retry.
+func (c *cluster) crashAfterDeadLetter(ctx context.Context, m *member, call request) (transport.Frame, error) {
+	resp, err := call(ctx)
+	if len(c.letters()) == 0 {
+		return resp, err
+	}
+	return crashBeforeWrite(ctx, m, call)
+}
+
 func crashBeforeWrite(_ context.Context, m *member, _ request) (transport.Frame, error) {
 	m.kill()
 	return transport.Frame{}, errLost
@@ -159,7 +168,7 @@ func TestRecordStaysDeadAfterCrash(t *testing.T) {
 					m.stop()
 					c.sendLettersBack()
 				}
-				m := c.startRejecter(tc.batches, tc.postponed, crashAfterWrite)
+				m := c.startRejecter(tc.batches, tc.postponed, c.crashAfterDeadLetter)
 				time.Sleep(2 * time.Minute)
 				require.True(c.t, m.dead.Load())
 				counts, err := jobs.Count(c.t.Context(), c.broker.Client(), "g")
