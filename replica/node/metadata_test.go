@@ -24,13 +24,13 @@ func TestBrokerResumesFromMetadataSnapshot(t *testing.T) {
 
 			n, err := Open(c.brokerConfig(3))
 			require.NoError(t, err)
+			c.quorum.mu.Lock()
 			if running {
 				early := c.quorum.entries[:3]
 				for i, e := range early {
 					n.Apply(log.Offset(i+1), e)
 				}
 			}
-			c.quorum.mu.Lock()
 			state, err := c.quorum.nodes[1].Snapshot()
 			require.NoError(t, err)
 			index := log.Offset(len(c.quorum.entries))
