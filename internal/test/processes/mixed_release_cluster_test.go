@@ -23,12 +23,13 @@ import (
 
 // The commits that this release must interoperate with.
 const (
-	latestRelease      = "4e0ae32a"
-	releaseOfLevel13   = "c35e3280" // the last one without stamps on requests, and without late writes
-	releaseOfLevel12   = "cca44de4" // the last one without lookups by key
-	releaseOfLevel10   = "a5493e40" // the last one without deferred Joins and share groups
-	releaseWithoutACLs = "9a519f60" // also without job control, state per key and repairs of the metadata log
-	previousRelease    = "c2f5cd0"  // the last one without transactions
+	latestRelease            = "618462ac"
+	releaseWithoutKeyHistory = "4e0ae32a" // also without shared requests
+	releaseOfLevel13         = "c35e3280" // the last one without stamps on requests, and without late writes
+	releaseOfLevel12         = "cca44de4" // the last one without lookups by key
+	releaseOfLevel10         = "a5493e40" // the last one without deferred Joins and share groups
+	releaseWithoutACLs       = "9a519f60" // also without job control, state per key and repairs of the metadata log
+	previousRelease          = "c2f5cd0"  // the last one without transactions
 )
 
 // raiseLevelEnv is an environment setting that makes a broker skip the 10-minute delay before it

@@ -34,6 +34,13 @@ func TestLatestReleaseInteroperatesWithThisOne(t *testing.T) {
 	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
 	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
 	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
+}
+
+func TestReleaseWithoutKeyHistoryInteroperatesWithThisOne(t *testing.T) {
+	p := buildReleaseBinaries(t, releaseWithoutKeyHistory)
+	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
+	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
+	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
 	t.Run("BlocksKeyHistory", p.testKeyHistory)
 }
 
@@ -49,7 +56,7 @@ func (p releaseBinaries) testKeyHistory(t *testing.T) {
 	c.runApplication(p.old, p.new)
 }
 
-// A leader of the earlier release rejects shared requests, also after a rollback, and no send notices.
+// No send notices an upgrade or a rollback, even if the earlier release rejects shared requests.
 func (p releaseBinaries) testConcurrentSenders(t *testing.T) {
 	c := startMixedReleaseCluster(t, 1, []string{p.old})
 	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "t", Partitions: 16}))
@@ -141,6 +148,7 @@ func TestPreviousNestedModulesCompile(t *testing.T) {
 	buildNestedModules(t, "cca44de4", append(modules, "service/backup/s3"))
 	buildNestedModules(t, "c35e3280", append(modules, "service/backup/s3"))
 	buildNestedModules(t, "4e0ae32a", append(modules, "service/backup/s3"))
+	buildNestedModules(t, "618462ac", append(modules, "service/backup/s3"))
 }
 
 func buildNestedModules(t *testing.T, release string, modules []string) {
