@@ -150,11 +150,16 @@ func (p *Producer) Send(ctx context.Context, rec Record) (Record, error) {
 //
 // done is called exactly once, in order within each partition, even if the record is rejected
 // immediately. It receives the record's topic, partition, offset, epoch and time, but not its key,
-// value or headers. done must not block. It may call SendAsync, but not Send, SendAll, Flush or
-// Close, which would deadlock.
+// value or headers. done must not block, because it holds up its partition. It must not call Send,
+// SendAll, Flush or Close, which would deadlock.
+//
+// done may call SendAsync, for example to send a failed record again. The partitions that this
+// producer's callbacks are holding up do not count against BufferBytes for such a call, so it never
+// waits for its own return. A goroutine that done starts is an ordinary caller.
 //
 // If done is nil, a failure is logged, and the next Flush, Close or Shutdown returns an error.
-// A panic in done is reported in the same way. [Client.Stats] counts all failed records.
+// A panic or runtime.Goexit in done is reported in the same way. [Client.Stats] counts all failed
+// records.
 func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, error)) {
 	in := rec.toProducerRecord()
 	var to produce.Receiver

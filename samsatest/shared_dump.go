@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/base/testhook"
+	"github.com/samsalog/samsa/internal/base/goroutineid"
 )
 
 // A dump stops all goroutines, for a time that grows with the number of parallel runs. Their timers expire
@@ -47,7 +47,7 @@ func (s *dumpSharer) next() *goroutineDump {
 		s.take(d, previous)
 	}
 	<-d.done
-	return &goroutineDump{self: testhook.GoroutineID(), byID: d.byID}
+	return &goroutineDump{self: goroutineid.Current(), byID: d.byID}
 }
 
 func (s *dumpSharer) take(d, previous *pendingDump) {

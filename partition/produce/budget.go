@@ -11,10 +11,6 @@ const (
 	initialPendingBytesLimit = 1 << 20  // bytes that may be pending before the throughput is known
 	minPendingBytesLimit     = 64 << 10 // the limit never shrinks below this
 
-	// callbackStallTimeout is the time after which a callback that has not returned is assumed to
-	// be blocked on the budget.
-	callbackStallTimeout = 50 * time.Millisecond
-
 	// idleHeadroomDivisor gives the fraction of the limit by which idle partitions may exceed it.
 	idleHeadroomDivisor = 8
 )
@@ -33,11 +29,7 @@ const (
 //
 // The overhead of waiting records counts only against the capacity, because no link carries it.
 //
-// A callback may send records, and holds up its partition until it returns. It must not wait for
-// space, because the records that would free it may be queued behind the callback. The budget cannot
-// distinguish a callback from other goroutines, so while callbacks run, any caller may exceed the
-// limit by the size of the batches being reported. A callback that needs more than that gets it
-// after callbackStallTimeout.
+// While callbacks run, the exceptions of budget_callbacks.go apply.
 type memoryBudget struct {
 	capacity int
 
@@ -48,20 +40,21 @@ type memoryBudget struct {
 	overheadBytes           int        // not part of the pending bytes
 	isLinkSlow              bool       // according to the latest written batch
 	limitLastHalvedAt       time.Time  // when the limit was last halved
-	activeCallbacks         int        // number of senders that are running callbacks
 	extraBytesForCallbacks  int        // bytes by which the limit may be exceeded while callbacks run
 	finishedCallbackBatches int        // number of batches whose callbacks have returned
 	waiters                 []*budgetWaiter
+	runningCallbacks        map[int64]*budgetAccount // by the ID of the goroutine that runs them
 }
 
 func newMemoryBudget(capacity int) *memoryBudget {
 	window := min(capacity, initialPendingBytesLimit)
-	return &memoryBudget{capacity: capacity, pendingBytesLimit: window, freeBytes: window}
+	return &memoryBudget{capacity: capacity, pendingBytesLimit: window, freeBytes: window, runningCallbacks: make(map[int64]*budgetAccount)}
 }
 
 // A budgetAccount is one partition's part of a [memoryBudget], whose mutex guards it.
 type budgetAccount struct {
 	pendingBytes  int
+	overheadBytes int
 	isUnavailable bool // until a batch is written, or nothing is pending
 }
 
@@ -69,6 +62,7 @@ type budgetAccount struct {
 type budgetWaiter struct {
 	account     *budgetAccount
 	wantedBytes int
+	isCallback  bool
 	granted     chan struct{}
 }
 
@@ -76,7 +70,8 @@ type budgetWaiter struct {
 // It fails with the error of ctx, or with ErrClosed once closed is closed.
 func (b *memoryBudget) reserve(ctx context.Context, closed <-chan struct{}, a *budgetAccount, n int) error {
 	b.mu.Lock()
-	isAdmitted := len(b.waiters) == 0 && b.fitsLimit(a, n) || b.activeCallbacks > 0 && b.freeBytesFor(a)+b.extraBytesForCallbacks >= n
+	isAdmitted := (len(b.waiters) == 0 && b.fitsLimit(a, n)) ||
+		(len(b.runningCallbacks) > 0 && b.freeBytesFor(a)+b.extraBytesForCallbacks >= n)
 	if isAdmitted && b.fitsCapacity(n) {
 		b.charge(a, n)
 		b.mu.Unlock()
@@ -88,13 +83,13 @@ func (b *memoryBudget) reserve(ctx context.Context, closed <-chan struct{}, a *b
 // waitForSpace queues the caller until n bytes are available. The caller holds mu, and waitForSpace
 // releases it.
 func (b *memoryBudget) waitForSpace(ctx context.Context, closed <-chan struct{}, a *budgetAccount, n int) error {
-	c := &budgetWaiter{account: a, wantedBytes: n, granted: make(chan struct{})}
-	b.waiters = append(b.waiters, c)
+	c := &budgetWaiter{account: a, wantedBytes: n, isCallback: b.isCalledFromCallback(), granted: make(chan struct{})}
+	b.addWaiter(c)
 	b.grantWaiters() // c may overtake the others
 	rounds := b.finishedCallbackBatches
 	var stallTimer *time.Timer
-	var stalled <-chan time.Time // nil if the caller cannot be a callback
-	if b.activeCallbacks > 0 {
+	var stalled <-chan time.Time // nil unless a callback may be waiting for the caller
+	if len(b.runningCallbacks) > 0 && !c.isCallback {
 		stallTimer = time.NewTimer(callbackStallTimeout)
 		defer stallTimer.Stop()
 		stalled = stallTimer.C
@@ -128,45 +123,6 @@ func (b *memoryBudget) waitForSpace(ctx context.Context, closed <-chan struct{},
 	return err
 }
 
-// grantIfCallbacksStalled lets c exceed the limit if callbacks are running and none has finished
-// since *rounds was read, because c may be the reason that they are blocked. It returns false if c
-// must keep waiting.
-func (b *memoryBudget) grantIfCallbacksStalled(c *budgetWaiter, rounds *int) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	i := slices.Index(b.waiters, c)
-	if i < 0 {
-		return true // granted in the meantime
-	}
-	fitsWithoutOverhead := b.pendingBytes()+c.wantedBytes <= b.capacity // a callback could never free that
-	if b.activeCallbacks == 0 || b.finishedCallbackBatches != *rounds || !fitsWithoutOverhead {
-		*rounds = b.finishedCallbackBatches
-		return false
-	}
-	b.charge(c.account, c.wantedBytes)
-	b.extraBytesForCallbacks += b.pendingBytesLimit // the callback may send more
-	b.waiters = slices.Delete(b.waiters, i, i+1)
-	return true
-}
-
-// runCallbacks runs the callbacks of a batch of n bytes, and allows the limit to be exceeded by n
-// meanwhile.
-func (b *memoryBudget) runCallbacks(n int, callbacks func()) {
-	b.mu.Lock()
-	b.activeCallbacks++
-	b.extraBytesForCallbacks += n
-	b.mu.Unlock()
-	callbacks()
-	b.mu.Lock()
-	b.finishedCallbackBatches++
-	if b.activeCallbacks--; b.activeCallbacks == 0 {
-		b.extraBytesForCallbacks = 0
-	} else {
-		b.extraBytesForCallbacks = max(0, b.extraBytesForCallbacks-n)
-	}
-	b.mu.Unlock()
-}
-
 // pendingBytes returns the size of all reservations. The caller holds mu.
 func (b *memoryBudget) pendingBytes() int {
 	return b.pendingBytesLimit - b.freeBytes + b.unavailableBytes
@@ -175,25 +131,20 @@ func (b *memoryBudget) pendingBytes() int {
 // fitsCapacity reports whether the buffer can hold n more bytes. The caller holds mu.
 func (b *memoryBudget) fitsCapacity(n int) bool { return n <= b.unusedCapacity() }
 
-// unusedCapacity is negative only after a stalled callback has been granted space. The caller holds mu.
+// unusedCapacity is negative if overhead or callbacks have exceeded the capacity. The caller holds mu.
 func (b *memoryBudget) unusedCapacity() int { return b.capacity - b.pendingBytes() - b.overheadBytes }
 
-// chargeOverhead charges as many of n bytes as the buffer can hold, and returns their number.
-func (b *memoryBudget) chargeOverhead(n int) int {
+// chargeOverhead adds n bytes to an account's overhead, even if that exceeds the capacity.
+func (b *memoryBudget) chargeOverhead(a *budgetAccount, n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n = min(n, max(0, b.unusedCapacity()))
+	a.overheadBytes += n
 	b.overheadBytes += n
-	return n
 }
 
 // releaseOverhead returns the overhead of a batch. The release of its bytes must follow, and serves
 // the waiters.
-func (b *memoryBudget) releaseOverhead(n int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.overheadBytes -= n
-}
+func (b *memoryBudget) releaseOverhead(a *budgetAccount, n int) { b.chargeOverhead(a, -n) }
 
 // freeBytesFor returns the unused part of the limit that applies to an account. The caller holds mu.
 func (b *memoryBudget) freeBytesFor(a *budgetAccount) int {
@@ -307,13 +258,14 @@ func (b *memoryBudget) halvePendingBytesLimit(since time.Time) bool {
 // and the limit of the available partitions delays no unavailable one, nor the reverse. The caller
 // holds mu.
 func (b *memoryBudget) grantWaiters() {
+	if !b.grantCallbacks() {
+		return
+	}
 	var blocked *budgetWaiter // the first that waits for the limit of the available partitions
 	for i := 0; i < len(b.waiters) && b.fitsCapacity(b.waiters[i].wantedBytes); {
 		w := b.waiters[i]
 		if b.mayGrant(w, blocked) {
-			b.charge(w.account, w.wantedBytes)
-			close(w.granted)
-			b.waiters = slices.Delete(b.waiters, i, i+1)
+			b.grant(i)
 			continue
 		}
 		if blocked == nil && !w.account.isUnavailable {
@@ -321,6 +273,14 @@ func (b *memoryBudget) grantWaiters() {
 		}
 		i++
 	}
+}
+
+// grant serves the waiter at index i. The caller holds mu.
+func (b *memoryBudget) grant(i int) {
+	w := b.waiters[i]
+	b.charge(w.account, w.wantedBytes)
+	close(w.granted)
+	b.waiters = slices.Delete(b.waiters, i, i+1)
 }
 
 // mayGrant reports whether the limits admit w, which is behind blocked unless that is nil. Overtaking

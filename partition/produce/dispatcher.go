@@ -2,7 +2,6 @@ package produce
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -241,10 +240,7 @@ func (b *batch) suitsDispatcher() bool {
 	if !b.isInWindow() || b.transaction != nil || b.pipelinedAttempt != nil || b.earlyEncodingDone != nil {
 		return false
 	}
-	return !slices.ContainsFunc(b.callbackEntries, func(e callbackEntry) bool {
-		_, isSync := e.receiver.(*syncSendReceiver)
-		return !isSync
-	})
+	return !b.hasCallbacks()
 }
 
 // finish takes the attempt's result, which must be ready, and returns that of complete.

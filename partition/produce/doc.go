@@ -16,7 +16,7 @@
 //   - The send methods copy keys, values and headers before they return.
 //   - [Config].BufferBytes limits the size of the pending records, and with their callbacks and
 //     contexts they take at most about twice that. If the buffer is full, Send blocks until space
-//     is available or its context ends.
+//     is available or its context ends. Only a Receiver's own sends may exceed it.
 //   - Once a record is in the buffer, its result is reported no later than when its delivery
 //     timeout expires or its context ends, provided that [Cluster.Produce] returns by then. The
 //     records of a batch share the deadline of the first one, which is older by at most an eighth

@@ -31,7 +31,8 @@ func (q *partitionQueue) chargeOverhead(tolerance int) {
 	b := q.currentBatch
 	outstanding := b.overhead() - b.reservedBytes/4*3 - b.chargedOverhead
 	if outstanding > tolerance {
-		b.chargedOverhead += q.producer.memoryBudget.chargeOverhead(outstanding)
+		q.producer.memoryBudget.chargeOverhead(&q.account, outstanding)
+		b.chargedOverhead += outstanding
 	}
 }
 

@@ -115,18 +115,6 @@ func TestOverheadKeepsNoRecordOutOfTheBuffer(t *testing.T) {
 	})
 }
 
-// The records whose overhead fills the buffer may be queued behind the callback.
-func TestOverheadDoesNotDeadlockACallback(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := new(budgetAccount)
-		b := newMemoryBudget(1000)
-		require.NoError(t, b.reserve(t.Context(), nil, a, 400))
-		require.Equal(t, 600, b.chargeOverhead(5000))
-		b.runCallbacks(1, func() { require.NoError(t, b.reserve(t.Context(), nil, a, 600)) })
-		require.Zero(t, b.chargeOverhead(1))
-	})
-}
-
 func TestBatchPoolCountsEntriesAndContexts(t *testing.T) {
 	for _, b := range []*batch{
 		{callbackEntries: make([]callbackEntry, 0, 100)},

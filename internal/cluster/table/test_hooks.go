@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/goroutineid"
 	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/partition"
 )
@@ -34,7 +35,7 @@ func (v *view) watcherGoroutine() int64 {
 	if !v.observed {
 		return 0
 	}
-	return testhook.GoroutineID()
+	return goroutineid.Current()
 }
 
 func (v *view) busyWatchers() (goroutines []int64) {
