@@ -43,14 +43,14 @@ func (t *Topic) History(ctx context.Context, key []byte, from Offset) iter.Seq2[
 //
 // Like [Producer.SendIf], it needs an idempotent producer, which is the default. It ignores the producer's Partitioner.
 func (p *Producer) SendIfUnchanged(ctx context.Context, last Offset, recs []Record) ([]Record, error) {
-	if len(recs) > 0 {
-		if err := cluster.AwaitBufferedOutput(ctx, recs[0].Topic); err != nil {
-			return nil, wrapSendError(err)
-		}
-	}
 	in := make([]produce.Record, len(recs))
 	for i := range recs {
 		in[i] = recs[i].toProducerRecord()
+	}
+	if len(recs) > 0 {
+		if err := cluster.AwaitBufferedOutput(ctx, recs[0].Topic); err != nil {
+			return nil, wrapSendError(p.inner.FailSendIfUnchanged(last, in, err))
+		}
 	}
 	first, err := p.inner.SendIfUnchanged(ctx, last, in)
 	if err != nil {

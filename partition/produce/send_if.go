@@ -55,7 +55,14 @@ func (p *Producer) SendIf(ctx context.Context, end PartitionEnd, recs []Record) 
 	q, err := p.queueForEnd(ctx, end, recs)
 	if err != nil {
 		p.countFailuresWithoutPartition(recs...)
-		return RecordMetadata{}, &Error{Topic: end.Topic, Partition: end.Partition, Err: err}
+		unknown := p.repeatsUnresolvedSend(err, end.Topic, end.Offset, recs, func(t *topic) *unresolvedSends {
+			queues := *t.queues.Load()
+			if end.Partition < 0 || int(end.Partition) >= len(queues) {
+				return nil
+			}
+			return &queues[end.Partition].unresolvedSends
+		})
+		return RecordMetadata{}, &Error{Topic: end.Topic, Partition: end.Partition, Unknown: unknown, Err: err}
 	}
 	return p.sendOrResume(&q.unresolvedSends, maxUnresolvedSends, end.Offset, recs, func(send *conditionalSend, resumed bool) (RecordMetadata, *Error) {
 		return q.sendConditionalBatch(ctx, send, resumed, recs)

@@ -36,18 +36,28 @@ func (e *keyConflictError) Is(target error) bool { return target == ErrConflict 
 func (p *Producer) SendIfUnchanged(ctx context.Context, last log.Offset, recs []Record) (RecordMetadata, error) {
 	q, err := p.queueForKey(ctx, recs)
 	if err != nil {
-		p.countFailuresWithoutPartition(recs...)
-		failure := &Error{Err: err}
-		if len(recs) > 0 {
-			failure.Topic = recs[0].Topic
-		}
-		return RecordMetadata{}, failure
+		return RecordMetadata{}, p.FailSendIfUnchanged(last, recs, err)
 	}
-	end := min(max(last, -1), math.MaxInt64-1) + 1
-	return p.sendOrResume(&q.unresolvedKeySends, maxUnresolvedKeySends, end, recs, func(send *conditionalSend, resumed bool) (RecordMetadata, *Error) {
+	return p.sendOrResume(&q.unresolvedKeySends, maxUnresolvedKeySends, endAfter(last), recs, func(send *conditionalSend, resumed bool) (RecordMetadata, *Error) {
 		return q.deliverKeyBatch(ctx, send, resumed, recs)
 	})
 }
+
+// FailSendIfUnchanged counts a call of SendIfUnchanged that has failed with err before its first
+// attempt, and returns its error. That matches [ErrOutcomeUnknown] if the call repeats one whose error did.
+func (p *Producer) FailSendIfUnchanged(last log.Offset, recs []Record, err error) error {
+	if len(recs) == 0 {
+		return &Error{Err: err}
+	}
+	p.countFailuresWithoutPartition(recs...)
+	unknown := p.repeatsUnresolvedSend(err, recs[0].Topic, endAfter(last), recs, func(t *topic) *unresolvedSends {
+		return &t.queueOfKey(recs[0].Key).unresolvedKeySends
+	})
+	return &Error{Topic: recs[0].Topic, Unknown: unknown, Err: err}
+}
+
+// endAfter returns the offset after a key's last record.
+func endAfter(last log.Offset) log.Offset { return min(max(last, -1), math.MaxInt64-1) + 1 }
 
 // queueForKey validates the arguments of SendIfUnchanged, and returns the queue of the key's partition.
 func (p *Producer) queueForKey(ctx context.Context, recs []Record) (*partitionQueue, error) {
@@ -73,9 +83,14 @@ func (p *Producer) queueForKey(ctx context.Context, recs []Record) (*partitionQu
 	if !t.hasKeyHistory.Load() {
 		return nil, keyhistory.ErrNoHistory
 	}
+	return t.queueOfKey(recs[0].Key), nil
+}
+
+// queueOfKey returns the queue to which the topic's hash assigns a key.
+func (t *topic) queueOfKey(key []byte) *partitionQueue {
 	queues := *t.queues.Load()
-	home, _ := t.keyHash.Partition(recs[0].Key, len(queues))
-	return queues[home], nil
+	home, _ := t.keyHash.Partition(key, len(queues))
+	return queues[home]
 }
 
 // deliverKeyBatch is [partitionQueue.sendConditionalBatch] for a condition on the key.

@@ -3,9 +3,13 @@ package produce
 import (
 	"container/list"
 	"crypto/sha256"
+	"errors"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/window"
 )
 
@@ -70,6 +74,14 @@ func (u *unresolvedSends) take(expectedEnd log.Offset, recs []Record) (condition
 	return u.remove(args)
 }
 
+// contains reports whether a send of the same records at the same offset is unresolved.
+func (u *unresolvedSends) contains(expectedEnd log.Offset, recs []Record) bool {
+	args := sendArguments{expectedEnd, digestOf(recs)}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return len(u.byArguments[args]) > 0
+}
+
 // remove removes the oldest send with the given arguments. The caller holds mu.
 func (u *unresolvedSends) remove(args sendArguments) (conditionalSend, bool) {
 	elements := u.byArguments[args]
@@ -81,6 +93,24 @@ func (u *unresolvedSends) remove(args sendArguments) (conditionalSend, bool) {
 		delete(u.byArguments, args)
 	}
 	return u.sends.Remove(elements[0]).(conditionalSend), true
+}
+
+// repeatsUnresolvedSend reports whether a call that has failed with err before it found its queue
+// repeats one with an unknown outcome. find returns the sends to search in a topic of that name, or nil.
+func (p *Producer) repeatsUnresolvedSend(err error, name string, end log.Offset, recs []Record, find func(*topic) *unresolvedSends) bool {
+	if errors.Is(err, partition.UnknownTopic) || errors.Is(err, partition.TopicDeleted) {
+		return false // the topic's records are gone
+	}
+	p.mu.Lock()
+	topics := slices.Collect(maps.Values(p.topicsByID)) // the index by name may have dropped the topic
+	p.mu.Unlock()
+	return slices.ContainsFunc(topics, func(t *topic) bool {
+		if t.name != name {
+			return false
+		}
+		sends := find(t)
+		return sends != nil && sends.contains(end, recs)
+	})
 }
 
 // digestOf hashes the keys, values and headers of recs.
