@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"testing"
@@ -78,4 +79,50 @@ func TestOnRevokedCanCommitTheRecordsOfEarlierPolls(t *testing.T) {
 		require.NoError(f.t, result)
 		require.Equal(f.t, "1", f.values("a"))
 	})
+}
+
+func TestRetriesPassARecordThatWasDeleted(t *testing.T) {
+	leaveAt := func(f *transactionFixture, c *samsa.Consumer, n int) (first string) {
+		for rec, err := range c.Records(f.ctx) {
+			require.NoError(f.t, err)
+			first = cmp.Or(first, string(rec.Value))
+			n--
+			if n == 0 {
+				break
+			}
+		}
+		return first
+	}
+	abort := func(f *transactionFixture, tr *samsa.Transactor) {
+		require.Same(f.t, errChangedMind, tr.Do(f.ctx, func(*samsa.Tx) error { return errChangedMind }))
+	}
+	for name, attempt := range map[string]func(*transactionFixture, *samsa.Consumer, *samsa.Transactor) string{
+		"break": func(f *transactionFixture, c *samsa.Consumer, _ *samsa.Transactor) string { return leaveAt(f, c, 1) },
+		"abort": func(f *transactionFixture, c *samsa.Consumer, tr *samsa.Transactor) string {
+			defer abort(f, tr)
+			return f.poll(c)
+		},
+		"both, at different offsets": func(f *transactionFixture, c *samsa.Consumer, tr *samsa.Transactor) string {
+			defer abort(f, tr)
+			return leaveAt(f, c, 2)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTransactions(t, func(f *transactionFixture) {
+				producer, err := f.NewProducer(samsa.ProducerConfig{})
+				require.NoError(f.t, err)
+				_, err = producer.SendTogether(f.ctx, []samsa.Record{
+					{Topic: "in", Value: []byte("bad")}, {Topic: "in", Value: []byte("good")}, {Topic: "in"},
+				})
+				require.NoError(f.t, err)
+				c := f.consumer()
+				tr := f.transactor(samsa.TransactorConfig{Consumer: c})
+				require.Equal(f.t, "bad", attempt(f, c, tr))
+				_, err = f.Topic("in").Partition(0).DeleteBefore(f.ctx, 1)
+				require.NoError(f.t, err)
+				attempt(f, c, tr) // it may come from the buffer
+				require.Equal(f.t, "good", attempt(f, c, tr))
+			})
+		})
+	}
 }
