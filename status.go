@@ -260,7 +260,7 @@ func (c *Client) Cluster() ClusterInfo {
 	if id := v.Cluster(); id != (partition.UUID{}) {
 		info.ID = id.String()
 	}
-	silent := c.router.UnreachableBrokers()
+	silent := c.router.UnreachableBrokers(c.router.Context())
 	for _, b := range v.Brokers() {
 		lost := b.Fenced && b.Addr == "" // a recovery from a lost quorum has ended its session like a shutdown
 		info.Brokers = append(info.Brokers, BrokerInfo{

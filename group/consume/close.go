@@ -89,7 +89,7 @@ func (c *Consumer) leaveGroup(ctx context.Context) error {
 		err = c.commitProcessedOffsets(ctx, nil)
 	}
 	if bodyAbandoned {
-		return c.leaveGroupError("a loop body still runs", cmp.Or(ctx.Err(), context.DeadlineExceeded))
+		return c.leaveGroupError("a loop body still runs", cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
 	}
 	c.mu.Lock()
 	c.enqueueRebalanceJob(func(int) { c.revokeAllAndLeaveGroup() })
@@ -98,7 +98,7 @@ func (c *Consumer) leaveGroup(ctx context.Context) error {
 	case <-c.membership.done:
 		return err
 	case <-ctx.Done():
-		return c.leaveGroupError("the group's coordinator or a call-back did not answer", ctx.Err())
+		return c.leaveGroupError("the group's coordinator or a call-back did not answer", context.Cause(ctx))
 	}
 }
 

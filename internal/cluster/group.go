@@ -266,7 +266,7 @@ func (r *Router) OffsetsTopic(ctx context.Context) (partition.Topic, error) {
 // reachable in-sync replicas to accept a commit. It returns false for an empty name. If the view is
 // stale, it pings the brokers for up to 1 s, so that a controller election is not mistaken for the
 // loss of all brokers.
-func (r *Router) OffsetCommitsBlocked(name string) bool {
+func (r *Router) OffsetCommitsBlocked(ctx context.Context, name string) bool {
 	t, ok := r.View.Topic(control.OffsetsTopic)
 	if !ok || name == "" {
 		return false
@@ -277,7 +277,7 @@ func (r *Router) OffsetCommitsBlocked(name string) bool {
 	if !ok || len(st.ISR) < minISR {
 		return ok
 	}
-	unreachable := r.UnreachableBrokers()
+	unreachable := r.UnreachableBrokers(ctx)
 	reached := slices.DeleteFunc(slices.Clone(st.ISR), func(b partition.BrokerID) bool { return unreachable[b] })
 	return len(reached) < minISR
 }

@@ -39,12 +39,12 @@ const pingTimeout = time.Second
 // UnreachableBrokers returns the brokers that are alive according to the metadata but do not
 // respond to this client. A controller would fence such brokers, so while the view is current and
 // has a controller, UnreachableBrokers returns nil at once. Otherwise it pings every unfenced
-// broker, for up to 1 s.
-func (r *Router) UnreachableBrokers() map[partition.BrokerID]bool {
+// broker, for up to 1 s, or until ctx ends.
+func (r *Router) UnreachableBrokers(ctx context.Context) map[partition.BrokerID]bool {
 	if r.knowsController() || r.ctx.Err() != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, pingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex

@@ -370,6 +370,31 @@ func TestClientCloseIsQuickWithoutQuorum(t *testing.T) {
 	}
 }
 
+// The pings of an isolated broker get no response, and take a second.
+func TestClosingConsumerOfIsolatedBrokerKeepsItsDeadline(t *testing.T) {
+	for name, tt := range map[string]struct {
+		close func(context.Context, *samsa.Broker, *samsa.Consumer) error
+		limit time.Duration
+	}{
+		"Shutdown": {func(ctx context.Context, b *samsa.Broker, _ *samsa.Consumer) error { return b.Shutdown(ctx) }, 200 * time.Millisecond},
+		"Close":    {func(_ context.Context, _ *samsa.Broker, c *samsa.Consumer) error { return c.Close() }, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster, _, consumer := startWithConsumer(t, false)
+				cluster.Isolate(3)
+				defer cluster.Heal()
+				time.Sleep(8 * time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+				defer cancel()
+				began := time.Now()
+				require.ErrorIs(t, tt.close(ctx, cluster.Broker(3), consumer), context.DeadlineExceeded)
+				require.LessOrEqual(t, time.Since(began), tt.limit)
+			})
+		})
+	}
+}
+
 // While the two remaining brokers elect a controller and a coordinator, Close gives the consumer
 // its full timeout to leave the group.
 func TestConsumerCloseWaitsForElectionToLeaveGroup(t *testing.T) {
