@@ -49,6 +49,27 @@ func BenchmarkSend(b *testing.B) {
 	}
 }
 
+// BenchmarkSendAndAwaitCallback has the cost of a batch with callbacks, because each record is one.
+func BenchmarkSendAndAwaitCallback(b *testing.B) {
+	p, err := New(Config{}, &discardCluster{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	rec := &Record{Topic: "t", Value: make([]byte, 1024)}
+	results := make(chan error, 1)
+	done := ReceiverFunc(func(_ RecordMetadata, err error) { results <- err })
+	b.ReportAllocs()
+	for b.Loop() {
+		p.Send(context.Background(), rec, done)
+		if err := <-results; err != nil {
+			b.Fatal(err)
+		}
+	}
+	if err := p.Close(context.Background()); err != nil {
+		b.Fatal(err)
+	}
+}
+
 func BenchmarkSendSync(b *testing.B) {
 	p, err := New(Config{}, &discardCluster{})
 	if err != nil {

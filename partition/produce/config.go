@@ -29,7 +29,7 @@ type Config struct {
 	// BatchBytes is the uncompressed size at which a batch is full. A larger record is sent in a
 	// batch by itself, up to the topic's MaxBatchBytes.
 	//
-	// Zero means 512 KiB.
+	// Zero means 512 KiB, or 32 KiB for a topic with KeyHistory.
 	BatchBytes int
 
 	// BufferBytes limits the memory of the records that are queued or in flight, over all

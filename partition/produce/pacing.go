@@ -46,9 +46,12 @@ func (q *partitionQueue) recordAck(now time.Time, b *batch, took time.Duration) 
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lastRoundTrip = roundTrip{bytes: b.reservedBytes, took: took}
-	size, full := b.builder.Size(), q.sizeAndTimeoutTuner.Bytes()
+	size, full := b.builder.Size(), q.batchSizeLimit()
 	if size < full { // extrapolate to a full batch
 		took = time.Duration(float64(took) * float64(full) / float64(size))
+	}
+	if 2*size >= full { // the tuner would ignore the batch if the topic's limit is far below its own
+		size = max(size, q.sizeAndTimeoutTuner.Bytes())
 	}
 	q.sizeAndTimeoutTuner.Arrived(size, took)
 	q.lastAck = now

@@ -22,14 +22,15 @@ import (
 // wastes the time that it has used.
 type slowLinkCluster struct {
 	bytesPerSecond int
+	keyHistory     bool
 
 	mu         sync.Mutex // guards the fields below
 	records    int
 	batchSizes []int // sizes of all attempted batches
 }
 
-func (*slowLinkCluster) Topic(context.Context, string) (Topic, error) {
-	return Topic{ID: partition.UUID{1}, Partitions: 1}, nil
+func (c *slowLinkCluster) Topic(context.Context, string) (Topic, error) {
+	return Topic{ID: partition.UUID{1}, Partitions: 1, KeyHistory: c.keyHistory}, nil
 }
 
 func (c *slowLinkCluster) Produce(ctx context.Context, _ partition.ProduceRequest, b log.Batch) (partition.ProduceResponse, error) {

@@ -96,7 +96,11 @@ func (q *partitionQueue) add(ctx context.Context, rec *Record, size int, done Re
 
 // batchSizeLimit returns the size at which a batch is full. The caller holds mu.
 func (q *partitionQueue) batchSizeLimit() int {
-	return min(q.sizeAndTimeoutTuner.Bytes(), int(q.topic.maxBatchBytes.Load()))
+	limit := min(q.sizeAndTimeoutTuner.Bytes(), int(q.topic.maxBatchBytes.Load()))
+	if q.topic.hasKeyHistory.Load() {
+		return min(limit, q.producer.keyHistoryBatchBytes)
+	}
+	return limit
 }
 
 // ensureBatchHasSpace makes sure that the current batch can take size more bytes, sealing it and

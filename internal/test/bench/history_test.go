@@ -25,7 +25,7 @@ var historyRecords = flag.Int("records", 100_000, "the number of records of Benc
 //	history-ms   its duration
 //	long-ms      the duration of the history of "long"
 //
-// go test ./internal/test/bench -run - -bench History -benchtime 1x -records 10000000
+// go test ./internal/test/bench -run - -bench 'History$' -benchtime 1x -records 10000000
 func BenchmarkHistory(b *testing.B) {
 	for b.Loop() {
 		measureHistory(b, *historyRecords)
@@ -81,4 +81,51 @@ func (s *statefulService) lengthOfHistory(key string) (n int) {
 		n++
 	}
 	return n
+}
+
+// BenchmarkHistoryImport sends 500,000 records of 200 bytes to one partition with KeyHistory on a disk,
+// with the default batches and with those of other topics. Each key has 100 records. It reports:
+//
+//	records/s   of the import
+//	history-KB  read from the disks for one history after a restart
+//
+// go test ./internal/test/bench -run - -bench HistoryImport -benchtime 1x -count 5
+func BenchmarkHistoryImport(b *testing.B) {
+	for _, brokers := range []int{1, 3} {
+		for _, batchBytes := range []int{0, 512 << 10} {
+			b.Run(fmt.Sprintf("brokers=%d/BatchBytes=%d", brokers, batchBytes), func(b *testing.B) {
+				for b.Loop() {
+					measureHistoryImport(b, brokers, batchBytes)
+				}
+			})
+		}
+	}
+}
+
+func measureHistoryImport(b *testing.B, brokers, batchBytes int) {
+	const records = 500_000
+	s := newStatefulService(b, brokers)
+	defer s.remove()
+	start := func(id int) { s.start(id, false) }
+	stop := func(id int) { _ = s.stop(id) } // the last brokers cannot hand over their partitions
+	s.eachInstance(start)
+	ctx, client := b.Context(), s.instances[1].app.Client()
+	require.NoError(b, client.CreateTopic(ctx, samsa.TopicConfig{Name: "events", KeyHistory: true}))
+	producer, err := client.NewProducer(samsa.ProducerConfig{BatchBytes: batchBytes})
+	require.NoError(b, err)
+	value := make([]byte, 200)
+	began := time.Now()
+	for i := range records {
+		producer.SendAsync(ctx, samsa.Record{Topic: "events", Key: fmt.Append(nil, i%(records/100)), Value: value}, nil)
+	}
+	require.NoError(b, producer.Close())
+	b.ReportMetric(records/time.Since(began).Seconds(), "records/s")
+
+	s.eachInstance(stop)
+	s.eachInstance(start)
+	require.Equal(b, 100, s.lengthOfHistory("1"))
+	before := s.bytesRead.Load() - s.cleanupBytesRead.Load()
+	require.Equal(b, 100, s.lengthOfHistory("2501"))
+	b.ReportMetric(float64(s.bytesRead.Load()-s.cleanupBytesRead.Load()-before)/1e3, "history-KB")
+	s.eachInstance(stop)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -50,9 +51,13 @@ func isFromAppender(ctx context.Context) bool { return ctx.Value(appenderKey{}) 
 
 // newAppender returns an appender for a partition that currently has the given offsets.
 func newAppender(r *cluster.Router, t partition.Topic, p partition.PartitionID, has offsetRange) *appender {
+	batchBytes := copyBatchBytes
+	if t.Config.KeyHistory {
+		batchBytes = keyhistory.BatchBytes
+	}
 	return &appender{
 		router: r, topic: t.Config.Name, id: partition.ID{Topic: t.ID, Partition: p},
-		batchBytes: min(copyBatchBytes, t.Config.MaxBatchBytes), origin: has.start, end: has.end,
+		batchBytes: min(batchBytes, t.Config.MaxBatchBytes), origin: has.start, end: has.end,
 	}
 }
 
