@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/base/goroutineid"
 	"github.com/samsalog/samsa/internal/base/testhook"
 )
 
@@ -272,7 +271,7 @@ func (con consumerState) String() string {
 
 // surveyConsumers returns the states of all consumers, or an error if one is not waiting for records.
 func (c *Cluster) surveyConsumers(ctx context.Context) (all []consumerState, _ error) {
-	self := goroutineid.Current()
+	self := testhook.GoroutineID()
 	for _, consumer := range c.hooks.Consumers.All() {
 		if consumer.SyncMetadata != nil {
 			if err := consumer.SyncMetadata(ctx); err != nil && !errors.Is(err, samsa.ErrClosed) {
@@ -377,7 +376,7 @@ func (s *survey) checkTable(table testhook.Table) error {
 	if err := table.Sync(s.ctx); err != nil && s.ctx.Err() != nil { // after any other error, the table has stopped following its topic
 		return err
 	}
-	self := goroutineid.Current()
+	self := testhook.GoroutineID()
 	if slices.ContainsFunc(table.BusyWatchers(), func(id int64) bool { return id != self }) {
 		return fmt.Errorf("a watcher of the table of topic %q is processing changes", table.Topic)
 	}

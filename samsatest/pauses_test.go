@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/base/goroutineid"
 	"github.com/samsalog/samsa/internal/base/testhook"
 )
 
@@ -192,6 +191,6 @@ func TestDumpSharerServesWaitingCallersWithOneLaterDump(t *testing.T) {
 		callers.Wait()
 		require.Equal(t, []time.Duration{0, (1 + dumpSpacing) * duration}, starts)
 		require.Contains(t, dump.byID, int64(2), "the first dump began before the call")
-		require.Equal(t, goroutineid.Current(), dump.self)
+		require.Equal(t, testhook.GoroutineID(), dump.self)
 	})
 }

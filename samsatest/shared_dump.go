@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/base/goroutineid"
+	"github.com/samsalog/samsa/internal/base/testhook"
 )
 
 // A dump stops all goroutines, for a time that grows with the number of parallel runs. Their timers expire
@@ -47,7 +47,7 @@ func (s *dumpSharer) next() *goroutineDump {
 		s.take(d, previous)
 	}
 	<-d.done
-	return &goroutineDump{self: goroutineid.Current(), byID: d.byID}
+	return &goroutineDump{self: testhook.GoroutineID(), byID: d.byID}
 }
 
 func (s *dumpSharer) take(d, previous *pendingDump) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/base/goroutineid"
 	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/topics"
@@ -61,7 +60,7 @@ func (c *Consumer) reportRead() {
 	if c.testHooks.reader == 0 {
 		c.reportMissingTopics()
 	}
-	c.testHooks.reader = goroutineid.Current()
+	c.testHooks.reader = testhook.GoroutineID()
 }
 
 // reportMissingTopics reports each configured topic that the metadata lacks, until it appears.

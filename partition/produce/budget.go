@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/samsalog/samsa/internal/base/stack"
 )
 
 const (
@@ -31,7 +33,8 @@ const (
 //
 // While callbacks run, the exceptions of budget_callbacks.go apply.
 type memoryBudget struct {
-	capacity int
+	capacity     int
+	callbackMark stack.Mark
 
 	mu                      sync.Mutex // guards the fields below
 	pendingBytesLimit       int        // current limit on pending bytes; at most capacity
@@ -43,12 +46,18 @@ type memoryBudget struct {
 	extraBytesForCallbacks  int        // bytes by which the limit may be exceeded while callbacks run
 	finishedCallbackBatches int        // number of batches whose callbacks have returned
 	waiters                 []*budgetWaiter
-	runningCallbacks        map[int64]*budgetAccount // by the ID of the goroutine that runs them
+	runningCallbacks        map[*budgetAccount]struct{} // the partitions whose senders are running callbacks
 }
 
 func newMemoryBudget(capacity int) *memoryBudget {
 	window := min(capacity, initialPendingBytesLimit)
-	return &memoryBudget{capacity: capacity, pendingBytesLimit: window, freeBytes: window, runningCallbacks: make(map[int64]*budgetAccount)}
+	return &memoryBudget{
+		capacity:          capacity,
+		callbackMark:      stack.NewMark(),
+		pendingBytesLimit: window,
+		freeBytes:         window,
+		runningCallbacks:  make(map[*budgetAccount]struct{}),
+	}
 }
 
 // A budgetAccount is one partition's part of a [memoryBudget], whose mutex guards it.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/base/goroutineid"
+	"github.com/samsalog/samsa/internal/base/stack"
 )
 
 // A callback holds up its partition until it returns, so that partition frees no space meanwhile.
@@ -12,7 +12,7 @@ import (
 //
 //   - For a send from a callback, only the capacity applies, and the partitions whose callbacks are
 //     running do not count against it. Such a send has no argument by which to recognize it, so the
-//     budget compares goroutine IDs.
+//     budget marks the callback's stack.
 //   - Any other caller may hold a mutex that a callback needs. While callbacks run, it may exceed the
 //     limit by the size of their batches, and by more after callbackStallTimeout. Its bytes must still
 //     fit the capacity.
@@ -23,20 +23,19 @@ const callbackStallTimeout = 50 * time.Millisecond
 
 // runCallbacks runs the callbacks of a batch of n bytes, which was charged to a.
 func (b *memoryBudget) runCallbacks(a *budgetAccount, n int, callbacks func()) {
-	id := goroutineid.Current()
 	b.mu.Lock()
-	b.runningCallbacks[id] = a
+	b.runningCallbacks[a] = struct{}{}
 	b.extraBytesForCallbacks += n
 	b.grantWaiters() // a callback may be waiting for the bytes of a
 	b.mu.Unlock()
-	defer b.endCallbacks(id, n)
-	callbacks()
+	defer b.endCallbacks(a, n)
+	b.callbackMark.Run(callbacks)
 }
 
-func (b *memoryBudget) endCallbacks(id int64, n int) {
+func (b *memoryBudget) endCallbacks(a *budgetAccount, n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	delete(b.runningCallbacks, id)
+	delete(b.runningCallbacks, a)
 	b.finishedCallbackBatches++
 	b.extraBytesForCallbacks = max(0, b.extraBytesForCallbacks-n)
 	if len(b.runningCallbacks) == 0 {
@@ -47,7 +46,7 @@ func (b *memoryBudget) endCallbacks(id int64, n int) {
 // isCalledFromCallback reports whether the calling goroutine is running callbacks of this budget. The
 // caller holds mu.
 func (b *memoryBudget) isCalledFromCallback() bool {
-	return len(b.runningCallbacks) > 0 && b.runningCallbacks[goroutineid.Current()] != nil
+	return len(b.runningCallbacks) > 0 && stack.CurrentMark() == b.callbackMark
 }
 
 // addWaiter queues w. Callbacks go before all other waiters. The caller holds mu.
@@ -79,7 +78,7 @@ func (b *memoryBudget) grantCallbacks() bool {
 // holds mu.
 func (b *memoryBudget) bytesBehindCallbacks() int {
 	n := 0
-	for _, a := range b.runningCallbacks {
+	for a := range b.runningCallbacks {
 		n += a.pendingBytes + a.overheadBytes
 	}
 	return n

@@ -1,4 +1,4 @@
-// Package stack sizes the stacks of short-lived goroutines.
+// Package stack sizes the stacks of short-lived goroutines, and marks those that run callbacks.
 package stack
 
 // Grow grows the calling goroutine's stack to 16 KiB, which is enough to serve a request.

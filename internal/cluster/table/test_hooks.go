@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/samsalog/samsa/internal/base/goroutineid"
 	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/partition"
 )
@@ -35,7 +34,7 @@ func (v *view) watcherGoroutine() int64 {
 	if !v.observed {
 		return 0
 	}
-	return goroutineid.Current()
+	return testhook.GoroutineID()
 }
 
 func (v *view) busyWatchers() (goroutines []int64) {
