@@ -148,11 +148,7 @@ func (c *Consumer) watchTopics() {
 	warned := make(map[TopicPartition]bool)
 	for {
 		subscribed := c.subscribedTopics()
-		names := slices.Clone(subscribed)
-		for _, tp := range c.cfg.Partitions {
-			names = append(names, tp.Topic)
-		}
-		topics, changed := c.cluster.Topics(names)
+		topics, changed := c.lookUpTopics(subscribed)
 		for i, tp := range c.cfg.Partitions {
 			if n := topics[len(subscribed)+i].Partitions; n > 0 && int(tp.Partition) >= n && !warned[tp] {
 				warned[tp] = true
@@ -163,17 +159,7 @@ func (c *Consumer) watchTopics() {
 		if c.subscription.matcher != nil {
 			c.dropUnmatchedPartitions(subscribed)
 		}
-		parts := make(map[TopicPartition]*partitionState, len(c.partitions))
-		for _, p := range c.partitions {
-			parts[p.name] = p
-		}
-		for i, t := range topics {
-			if i < len(subscribed) {
-				c.trackTopic(parts, t)
-			} else {
-				c.trackPartition(parts, t, c.cfg.Partitions[i-len(subscribed)])
-			}
-		}
+		c.trackTopics(subscribed, topics)
 		c.mu.Unlock()
 		chans.Notify(c.checkAllPartitions)
 		select {
@@ -182,6 +168,40 @@ func (c *Consumer) watchTopics() {
 		case <-c.subscription.changed:
 		case <-c.ctx.Done():
 			return
+		}
+	}
+}
+
+// trackBeforeFirstRead gives a consumer without a group or patterns its partitions, so that the
+// application can position or pause them before it reads. The caller must hold mu.
+func (c *Consumer) trackBeforeFirstRead() {
+	if c.started || c.closing || c.membership.session != nil || c.subscription.matcher != nil {
+		return
+	}
+	topics, _ := c.lookUpTopics(c.subscription.names)
+	c.trackTopics(c.subscription.names, topics)
+}
+
+// lookUpTopics returns the subscribed topics, and then the topic of each of Config.Partitions.
+func (c *Consumer) lookUpTopics(subscribed []string) (topics []Topic, changed <-chan struct{}) {
+	names := slices.Clone(subscribed)
+	for _, tp := range c.cfg.Partitions {
+		names = append(names, tp.Topic)
+	}
+	return c.cluster.Topics(names)
+}
+
+// trackTopics tracks the partitions in a result of lookUpTopics. The caller must hold mu.
+func (c *Consumer) trackTopics(subscribed []string, topics []Topic) {
+	parts := make(map[TopicPartition]*partitionState, len(c.partitions))
+	for _, p := range c.partitions {
+		parts[p.name] = p
+	}
+	for i, t := range topics {
+		if i < len(subscribed) {
+			c.trackTopic(parts, t)
+		} else {
+			c.trackPartition(parts, t, c.cfg.Partitions[i-len(subscribed)])
 		}
 	}
 }

@@ -283,6 +283,9 @@ func (c *Consumer) reportUnreadablePartition(id partition.ID, code partition.Cod
 // milliseconds, or to its end if there is no such record. It waits for leaders until ctx is done,
 // in which case some partitions may already have been moved.
 func (c *Consumer) SeekTime(ctx context.Context, t int64) error {
+	c.mu.Lock()
+	c.trackBeforeFirstRead()
+	c.mu.Unlock()
 	return parallel.Do(ctx, c.Assigned(), func(ctx context.Context, tp TopicPartition) error {
 		return c.seekTime(ctx, tp, t)
 	})

@@ -367,3 +367,38 @@ func requirePromptDelivery(t *testing.T, brokers, groups int) {
 		}
 	}
 }
+
+func TestConsumerWithoutAGroupCanBePositionedBeforeItsFirstRead(t *testing.T) {
+	first, second := samsa.TopicPartition{Topic: "t"}, samsa.TopicPartition{Topic: "t", Partition: 1}
+	for name, cfg := range map[string]samsa.ConsumerConfig{
+		"Partitions":    {Partitions: []samsa.TopicPartition{first, second}},
+		"AllPartitions": {Topics: []string{"t"}, AllPartitions: true, Start: samsa.StartLatest},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+				client := c.Client()
+				require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 2}))
+				sendToEachPartition(t, ctx, client, "t", 2)
+				time.Sleep(time.Second)
+				later := time.Now()
+				sendToEachPartition(t, ctx, client, "t", 2)
+				for _, seek := range []func(*samsa.Consumer) error{
+					func(c *samsa.Consumer) error { return c.Seek(second, 1) },
+					func(c *samsa.Consumer) error { return c.SeekTime(ctx, later) },
+				} {
+					consumer, err := client.NewConsumer(cfg)
+					require.NoError(t, err)
+					require.NoError(t, seek(consumer))
+					require.NoError(t, consumer.Pause(first))
+					require.ErrorIs(t, consumer.Seek(samsa.TopicPartition{Topic: "t", Partition: 2}, 0), samsa.ErrNotAssigned)
+					recs, err := consumer.Poll(ctx, 10)
+					require.NoError(t, err)
+					require.Len(t, recs, 1)
+					require.Equal(t, second.Partition, recs[0].Partition)
+					require.EqualValues(t, 1, recs[0].Offset)
+					require.NoError(t, consumer.Close())
+				}
+			})
+		})
+	}
+}
