@@ -25,8 +25,9 @@ import (
 // dead letter. A value that cannot be decoded, encoded or stored fails the attempt.
 //
 // No handler runs while the group has members of an earlier release, while the client cannot use
-// transactions, and after the state topic or the group's progress was lost. The log and package health
-// say why. [samsa.Config.GroupExpiry] does not apply to the group.
+// transactions, after the state topic or the group's progress was lost, and after an input with
+// KeyHistory was recreated or restored without the state. The log and package health say why.
+// [samsa.Config.GroupExpiry] does not apply to the group.
 //
 // cfg.Topics must be empty or name the input, and cfg.Consumer.Assignor must be empty or "range".
 //
@@ -99,9 +100,11 @@ func RunState[T, S any](ctx context.Context, client *samsa.Client, cfg Config, i
 		replay.Observe(ctx, &rec)
 		return fn(ctx, in, value)
 	}
+	binder := &stateBinder{names: keystate.Names{Group: cfg.Group, Input: input.Name, State: state.Name}, formerGroup: cfg.FormerGroup}
+	binder.inputs = describe(ctx, cfg, binder).Inputs
 	return run(ctx, client, cfg, handlers{
 		single: typedWith(input, withState(state, watched), codecTypeOf(state)),
-		state:  &stateBinder{names: keystate.Names{Group: cfg.Group, Input: input.Name, State: state.Name}, formerGroup: cfg.FormerGroup},
+		state:  binder,
 	})
 }
 

@@ -57,9 +57,18 @@ func (l *stateLayout) homeOf(tp samsa.TopicPartition) (home samsa.TopicPartition
 	return samsa.TopicPartition{Topic: l.Input, Partition: tp.Partition}, ok
 }
 
+// warnOfMixedInputs reports the replacements that are past, so that a pause would prevent nothing.
+func (l *stateLayout) warnOfMixedInputs(logger *slog.Logger) {
+	for _, input := range l.MixedInputs {
+		logger.Warn("state has continued on a replaced input; its values may count events that are gone",
+			"group", l.Group, "state", l.State, "topic", input, "remedy", "stop the handlers, and "+l.RebuildRemedy())
+	}
+}
+
 // A stateBinder prepares the topics before each group membership of one call of RunState.
 type stateBinder struct {
 	names       keystate.Names
+	inputs      []string // of the handler, or of its process
 	formerGroup string
 	started     bool // a conflict no longer ends RunState, because an operator has caused it
 }
@@ -73,6 +82,9 @@ func (b *stateBinder) await(ctx context.Context, client *samsa.Client, pause *pa
 		layout, err := b.bind(ctx, client)
 		switch {
 		case err == nil:
+			if !b.started {
+				layout.warnOfMixedInputs(pause.Logger)
+			}
 			b.started = true
 			return layout, nil
 		case errors.Is(err, keystate.ErrForeignClaim) && b.wasRenamed(ctx, client):
@@ -93,7 +105,7 @@ func (b *stateBinder) await(ctx context.Context, client *samsa.Client, pause *pa
 
 func (b *stateBinder) bind(ctx context.Context, client *samsa.Client) (_ *stateLayout, err error) {
 	l := new(stateLayout)
-	if l.Binding, err = keystate.Bind(ctx, client, b.names); err != nil {
+	if l.Binding, err = keystate.Bind(ctx, client, b.names, b.inputs...); err != nil {
 		return nil, err
 	}
 	forward := topics.Forward.Settings(topics.ForwardTopic(l.Group, l.Input))

@@ -39,6 +39,12 @@ func (s *snapshot) evaluateStates() {
 			// Their first commit may be in flight. Otherwise they are about to leave.
 		case errors.Is(state.err, keystate.ErrProgressLost) && s.diagnostics[state.names.Group].Stateless:
 			// A takeover is paused, and its remedy may bring the progress back.
+		case errors.Is(state.err, keystate.ErrInputReplaced) && active[state.names.Group]:
+			// They are about to leave, are of an earlier release, or no longer read that input.
+		case errors.Is(state.err, keystate.ErrInputReplaced): // without the owner topic, they would accept the values
+			s.addPausedState(state.names.Group, state.err.Error(),
+				fmt.Sprintf("%s If the state is no longer used, run `samsa topic delete %s`, and then `samsa topic delete %s`.",
+					remedy, shellWord(state.names.State), shellWord(state.ownerTopic)))
 		case keystate.NeedsOperator(state.err):
 			s.addPausedState(state.names.Group, state.err.Error(),
 				fmt.Sprintf("%s If the state is no longer used, run `samsa topic delete %s`.", remedy, shellWord(state.ownerTopic)))

@@ -25,14 +25,20 @@ type Binding struct {
 	Partitions int  // the number of home partitions
 	Indexed    bool // its stores rely on the brokers' index by key
 
+	// MixedInputs lists the replaced inputs on which an earlier release has continued.
+	MixedInputs []string
+
 	client              *samsa.Client
 	router              *cluster.Router
 	input, state, owner partition.Topic
 	marks               []mark // when the binding was made
+
+	historyIDs map[string]partition.UUID // of the inputs that Bind got; zero for one without KeyHistory
 }
 
 // Bind claims a state topic, or verifies the existing claim. It creates the topic unless that has been deleted.
-func Bind(ctx context.Context, client *samsa.Client, names Names) (_ *Binding, err error) {
+// It fails if one of the inputs, which for a process are the sources of its inbox, has been replaced.
+func Bind(ctx context.Context, client *samsa.Client, names Names, inputs ...string) (_ *Binding, err error) {
 	b := &Binding{Names: names, client: client, router: unexported.Router(client)}
 	if err := b.router.Sync(ctx); err != nil {
 		return nil, err
@@ -53,6 +59,9 @@ func Bind(ctx context.Context, client *samsa.Client, names Names) (_ *Binding, e
 		return nil, err
 	}
 	b.Partitions = c.Partitions
+	if err := b.bindInputs(ctx, inputs); err != nil {
+		return nil, err
+	}
 	return b, b.checkAll(ctx)
 }
 
@@ -74,6 +83,9 @@ func Verify(ctx context.Context, client *samsa.Client, ownerTopic string) (Names
 	}
 	if b.input, exists = b.router.View.Topic(b.Input); !exists { // no record is waiting
 		return b.Names, nil
+	}
+	if err := b.verifyInputs(ctx); err != nil {
+		return b.Names, err
 	}
 	return b.Names, b.checkAll(ctx)
 }
@@ -107,6 +119,9 @@ func (b *Binding) Check() error {
 	state, hasState := b.router.View.TopicByID(b.state.ID)
 	if _, hasOwner := b.router.View.TopicByID(b.owner.ID); !hasState || !hasOwner {
 		return fmt.Errorf("topic %q or %q was deleted", b.State, b.owner.Config.Name)
+	}
+	if err := b.checkInputsUnchanged(); err != nil {
+		return err
 	}
 	return checkSettings(state.Config)
 }
@@ -175,7 +190,7 @@ func (b *Binding) writeClaim(ctx context.Context) (*claim, error) {
 	if _, err := Grow(ctx, b.client, state, c.Partitions); err != nil {
 		return nil, err
 	}
-	offset, err := b.appendClaim(ctx, c)
+	offset, err := b.appendRecord(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -186,12 +201,13 @@ func (b *Binding) writeClaim(ctx context.Context) (*claim, error) {
 	return winner, err
 }
 
-func (b *Binding) appendClaim(ctx context.Context, c claim) (samsa.Offset, error) {
+// appendRecord appends a claim or an origin to the owner topic.
+func (b *Binding) appendRecord(ctx context.Context, record any) (samsa.Offset, error) {
 	producer, err := b.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	if err != nil {
 		return 0, err
 	}
-	value, _ := json.Marshal(c) // strings and integers cannot fail
+	value, _ := json.Marshal(record) // strings, integers and booleans cannot fail
 	sent, err := producer.Send(ctx, samsa.Record{Topic: b.owner.Config.Name, Value: value})
 	return sent.Offset, errors.Join(err, producer.Close())
 }

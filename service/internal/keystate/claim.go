@@ -22,7 +22,8 @@ var errTooFewPartitions = errors.New("too few partitions")
 
 // NeedsOperator reports whether err keeps handlers from using a state until a person acts.
 func NeedsOperator(err error) bool {
-	return errors.Is(err, ErrConflict) || errors.Is(err, ErrDeleted) || errors.Is(err, ErrProgressLost) || errors.Is(err, errTooFewPartitions)
+	return errors.Is(err, ErrConflict) || errors.Is(err, ErrDeleted) || errors.Is(err, ErrProgressLost) ||
+		errors.Is(err, ErrInputReplaced) || errors.Is(err, errTooFewPartitions)
 }
 
 // A claim is a record of a state's owner topic. That is a separate topic so that it survives the

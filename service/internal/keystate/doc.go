@@ -5,7 +5,8 @@
 // a [Store] for partition n of the state topic, and is its only writer.
 //
 // The owner topic also records which partitions of the input have had a transaction. If the group later
-// has no commit for one of them, its handlers refuse to count its records again.
+// has no commit for one of them, its handlers refuse to count its records again. It records
+// the ID of each input with KeyHistory too, and the handlers refuse to continue on a topic that has replaced one.
 //
 // Besides values, a state topic has tombstones for keys with a reserved prefix, which no table shows:
 // the barrier of each new owner, and a receipt for each dead letter that was sent back.

@@ -57,7 +57,7 @@ func (b *Binding) Rename(ctx context.Context, group string) error {
 	if err := (rename.Handlers{Client: b.client, Group: group, Topics: []string{b.Input}}).MoveFrom(ctx, b.Group); err != nil {
 		return err
 	}
-	_, err := b.appendClaim(ctx, claim{
+	_, err := b.appendRecord(ctx, claim{
 		Group: group, FormerGroup: b.Group, Input: b.Input, State: b.State,
 		Partitions: b.Partitions, StateID: b.state.ID.String(), OwnerID: b.owner.ID.String(),
 	})
