@@ -25,6 +25,9 @@ type offsetRange struct{ from, to log.Offset }
 
 func (o offsetRange) size() log.Offset { return max(o.to-o.from, 0) }
 
+// isGap reports whether a batch covers offsets that a restore has left unused.
+func isGap(b log.Batch) bool { return b.Count() == 0 && b.Next()-b.First() >= MinGap }
+
 // findGaps returns the sorted gaps within a range of stable offsets. It may miss those that are
 // small in comparison to the records around them, and returns what it has found if a read fails.
 func (r *Router) findGaps(ctx context.Context, topic string, id partition.ID, within offsetRange) (gaps []offsetRange) {
@@ -39,7 +42,7 @@ func (r *Router) findGaps(ctx context.Context, topic string, id partition.ID, wi
 			break
 		}
 		b := batches[0]
-		if b.Count() == 0 && b.Next()-b.First() >= MinGap {
+		if isGap(b) {
 			gaps = append(gaps, offsetRange{max(b.First(), largest.from), min(b.Next(), largest.to)})
 		} else {
 			misses++

@@ -43,6 +43,7 @@ func (h *handler) audit(ctx context.Context) (done bool, err error) {
 		h.ledger.Store(nil)
 		return false, err
 	}
+	h.reportLostEvents(ctx, ranges)
 	logs := logReader{client: h.client}
 	err = errors.Join(h.reportUnapplied(ctx, l, c, ranges, &logs), l.Merge(ctx, ranges, func(g ledger.Gap) bool {
 		p, log := samsa.TopicPartition{Topic: g.Topic, Partition: g.Partition}, logs.open(ctx, g.StoredPartition)

@@ -39,6 +39,7 @@ var errSend = fmt.Errorf("sqlservice: %w: a SQL handler cannot send, because a c
 // [samsa.ErrUnsupported].
 func Handle[T any](app *service.App, group string, topic service.Topic[T], db *sql.DB, fn func(context.Context, *sql.Tx, T) error, options ...service.HandlerOption) {
 	h := &handler{client: app.Client(), db: db, shared: databaseOf(app, db), turn: make(chan struct{}, 1)}
+	h.lostEvents = make(map[samsa.StoredPartition]bool)
 	var call func(context.Context, T) error // service.Handle reports it if it stays nil
 	if fn != nil {
 		call = func(ctx context.Context, value T) error {
@@ -76,6 +77,8 @@ type handler struct {
 	running  atomic.Int64 // calls
 	inserted atomic.Bool  // there are rows to merge
 	skipped  atomic.Int64 // repeats that have not been logged
+
+	lostEvents map[samsa.StoredPartition]bool // has been logged; only maintain accesses it
 }
 
 func (h *handler) takeTurn(ctx context.Context) (release func(), err error) {
