@@ -59,7 +59,7 @@ func (s *stockSite) openCluster() {
 
 func (s *stockSite) start() {
 	s.app = openFixture(s.T, Config{Client: s.client})
-	moves := JSON[int]("moves", nil).With(s.input)
+	moves := JSON[int](s.input.Name, nil).With(s.input)
 	add := func(_ context.Context, n int, level *int) error {
 		*level += n
 		return nil
@@ -404,5 +404,33 @@ func TestStateOnlyWarnsAfterEarlierReleaseHasCommittedOnReplacedInput(t *testing
 		s.start()
 		s.recreateInput()
 		s.requirePaused(77)
+	})
+}
+
+// A lost event may have deleted a value, so a state without values can be wrong too.
+func TestStateWithoutValuesPausesAfterInputIsReplaced(t *testing.T) {
+	withStockSite(t, false, func(s *stockSite) {
+		s.start()
+		s.move("no number")
+		time.Sleep(time.Hour)
+		require.Len(s, s.app.deadLetterErrors("sum"), 1)
+		s.recreateInput()
+		s.requirePaused(0)
+		s.rebuild()
+		s.requireRunning(1)
+		require.Empty(s, s.app.deadLetterErrors("sum"))
+	})
+}
+
+func TestProcessContinuesAfterFormerInputIsReplaced(t *testing.T) {
+	withStockSite(t, true, func(s *stockSite) {
+		s.count75()
+		s.stop()
+		s.input.Name = "later-moves"
+		s.start()
+		s.restoreInput()
+		s.send(samsa.Record{Topic: "later-moves", Key: []byte("bolts"), Value: []byte("1")})
+		time.Sleep(time.Minute)
+		s.requireRunning(76)
 	})
 }
