@@ -38,7 +38,7 @@ import (
 // the key of an earlier record is unknown:
 //   - while a partition of an input, or the controller, is unavailable;
 //   - while a transaction that precedes the record in its partition is open;
-//   - while the record waits for a build that can decode it; see [MaxOutage].
+//   - while the record waits for a build that can decode it; see [MaxOutage] and [On].
 //
 // The inputs are those of all running instances, whatever their build. A timer is a job, and counts toward
 // [Config.MaxJobIDs], but a key that has a timer does not wait for that limit. Records that wait for it, or for
@@ -49,7 +49,8 @@ import (
 // The group "<name>.inputs" copies each record to the topic "<name>.inbox-<hash>", under its key. It has the dead
 // letters of records without a key, and of those that cannot be decoded. The group "<name>.timers" copies the due
 // timers from "<name>.timers-<hash>" to there. The group "<name>" calls your functions, and has their dead letters.
-// [handle.Current] returns the copy, with the key of the state, and the time and the headers of the original.
+// [handle.Current] returns the copy, with its position in the inbox, the key of the state, and the time and the
+// headers of the original.
 //
 // The inbox gets as many partitions as the largest input has when the process first runs, and at least 6. Both topics
 // get the highest MinISR of the inputs. They keep each record until a minute or two after it is handled.
@@ -68,6 +69,8 @@ type processPlan struct {
 	functions map[string]processFunc // of the timers
 	idleTime  time.Duration
 
+	unlimitedAttempts bool
+
 	inbox   *declaredTopic
 	alarms  Topic[process.Job]
 	barrier *process.Barrier
@@ -84,6 +87,8 @@ type processInput struct {
 	valueType reflect.Type
 	forward   handle.Func // copies a record of the input to the inbox
 	apply     handle.Func // passes that copy to the application
+
+	usesRecordKey bool // the input has no key function
 }
 
 // NewProcess registers a process. Its name is that of its main group, and must be unique in the cluster.
@@ -103,6 +108,7 @@ func NewProcess[S any](a *App, name string, state State[S], options ...HandlerOp
 		p.fail(err)
 		return p
 	}
+	p.unlimitedAttempts = cfg.Attempts < 0
 	p.registerHelpers(cfg)
 	cfg.Consumer.Start = samsa.StartEarliest
 	inbox := samsa.TypedTopic[struct{}]{Name: p.inbox.name, Decode: func([]byte) (struct{}, error) { return struct{}{}, nil }}
@@ -175,12 +181,17 @@ func (a *App) validateProcesses() {
 // key returns the key of the state that a value belongs to, whatever key and partition its sender has chosen. If it returns
 // "" or panics, the record becomes a dead letter. A nil key means the record's own key.
 //
+// If the topic has KeyHistory and the process has Attempts of -1, a record that cannot be decoded does not become a
+// dead letter. It waits for a build that can decode it, and so do the later records of the topic with its own key.
+// With a nil key, only the timers of that key wait too. Otherwise all timers do, because the state's key is unknown.
+//
 // If the topic is an input already, its declaration is invalid or conflicts with another, or [App.Run] has been called
 // already, Run fails.
 func On[T, S any](p *Process[S], topic Topic[T], key func(T) string, fn func(context.Context, T, *S) error) {
 	a, name := p.app, topic.Codec.Name
 	input := &processInput{
-		valueType: reflect.TypeFor[T](),
+		valueType:     reflect.TypeFor[T](),
+		usesRecordKey: key == nil,
 		forward: handle.Typed(topic.Codec, func(ctx context.Context, value T) error {
 			if key == nil {
 				return p.forwardInput(ctx, nil)

@@ -150,7 +150,7 @@ func (c *processCall) apply(input *processInput, rec samsa.Record) error {
 	c.worker.EnterRoute(diagnostics.RouteIDOf(c.record.Topic))
 	c.timers.ResolveDeadLetter(rec.Offset)
 	if err := input.apply(c, rec); err != nil {
-		return err
+		return c.holdIfUndecodable(err, &rec)
 	}
 	if c.worker.WasSentBack() && !c.key.Stored && c.idleTime > 0 {
 		c.app.logger.Warn("dead letter applied to a key without a value; the key may have expired", "process", c.name,

@@ -41,7 +41,7 @@ func (p *processPlan) registerHelpers(main handle.Config) {
 			replay := keystate.NewReplayWatch(a.client, inputs.Logger, inputs.Group, name)
 			routes = append(routes, handle.Route{Topic: name, Func: func(ctx context.Context, rec samsa.Record) error {
 				replay.Observe(ctx, &rec)
-				return input.forward(ctx, rec)
+				return p.forward(ctx, input, rec)
 			}})
 		}
 		mux, err := handle.NewMux(routes...)
