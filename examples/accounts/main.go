@@ -1,5 +1,5 @@
 // Accounts keeps bank accounts as events. A projection maintains a snapshot of each account, and
-// concurrent withdrawals never overdraw one.
+// concurrent withdrawals never overdraw one. A repeated payment is booked once.
 package main
 
 import (
@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"slices"
 	"sync"
 
 	"github.com/samsalog/samsa"
@@ -16,6 +17,7 @@ import (
 
 // An Event is a deposit, or a withdrawal if its amount is negative.
 type Event struct {
+	ID      string // chosen by the caller, who repeats it with the request
 	Account string
 	Amount  int
 }
@@ -24,17 +26,29 @@ type Event struct {
 type Account struct {
 	Balance int
 	Next    samsa.Offset
+
+	// Booked has the IDs of those events, because load does not read them again. To bound the size of a
+	// snapshot, drop the IDs that no caller can repeat any more.
+	Booked []string
 }
 
 func (a *Account) apply(e Event, at samsa.Offset) {
 	a.Balance += e.Amount
-	a.Next = at + 1
+	a.Next = max(a.Next, at+1) // a dead letter that is sent back follows later events
+	a.Booked = append(a.Booked, e.ID)
 }
 
 var (
 	events    = service.JSON("events", func(e Event) string { return e.Account }).With(samsa.TopicConfig{KeyHistory: true})
 	snapshots = service.StructState[Account]("accounts")
 )
+
+// project updates the snapshot of an account.
+func project(ctx context.Context, e Event, a *Account) error {
+	rec, _ := handle.Current(ctx)
+	a.apply(e, rec.Offset)
+	return nil
+}
 
 // load returns the current account, however far the projection lags.
 func load(ctx context.Context, app *service.App, name string) (Account, error) {
@@ -51,7 +65,8 @@ func load(ctx context.Context, app *service.App, name string) (Account, error) {
 	return account, nil
 }
 
-// book stores an event unless it would overdraw the account.
+// book stores an event unless it would overdraw the account, or is stored already. After
+// samsa.ErrOutcomeUnknown, any process can call it again with the same event.
 func book(ctx context.Context, app *service.App, e Event) error {
 	rec, err := events.Record(e)
 	if err != nil {
@@ -61,6 +76,9 @@ func book(ctx context.Context, app *service.App, e Event) error {
 		account, err := load(ctx, app, e.Account)
 		if err != nil {
 			return err
+		}
+		if slices.Contains(account.Booked, e.ID) {
+			return nil
 		}
 		if account.Balance+e.Amount < 0 {
 			return errors.New("insufficient funds")
@@ -78,17 +96,15 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	service.HandleState(app, "projection", events, snapshots, func(ctx context.Context, e Event, a *Account) error {
-		rec, _ := handle.Current(ctx)
-		a.apply(e, rec.Offset)
-		return nil
-	}, func(c *handle.Config) { c.Attempts = -1 }) // a projection must skip no event
+	service.HandleState(app, "projection", events, snapshots, project, func(c *handle.Config) {
+		c.Attempts = -1 // a projection must skip no event
+	})
 	app.Go("customers", func(ctx context.Context) error {
 		defer stop()
-		fmt.Println("deposit of 100:", book(ctx, app, Event{"ann", 100}))
+		fmt.Println("deposit of 100:", book(ctx, app, Event{"salary", "ann", 100}))
 		var rivals sync.WaitGroup
-		for range 3 {
-			rivals.Go(func() { fmt.Println("withdrawal of 40:", book(ctx, app, Event{"ann", -40})) })
+		for _, id := range []string{"rent", "food", "travel"} {
+			rivals.Go(func() { fmt.Println("withdrawal of 40:", book(ctx, app, Event{id, "ann", -40})) })
 		}
 		rivals.Wait()
 		return nil

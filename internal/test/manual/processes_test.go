@@ -1,12 +1,7 @@
 package manual
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/sample"
 )
@@ -57,10 +52,5 @@ func TestMatching(t *testing.T) {
 
 func TestProcessOfTheManualDecidesEachRideOnce(t *testing.T) {
 	sample.SkipInPlainRun(t)
-	page := readPages(t)[filepath.Join(root, "docs", "build", "processes.md")]
-	file := filepath.Join(t.TempDir(), "matching_test.go")
-	require.NoError(t, os.WriteFile(file, []byte(matchingTest+goBlockPattern.FindStringSubmatch(page)[1]), 0o600))
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-v", file).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	require.Contains(t, string(out), "--- PASS: TestMatching")
+	requireFirstBlockPasses(t, "processes.md", matchingTest, "TestMatching")
 }
