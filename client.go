@@ -224,7 +224,7 @@ func (c *Client) EnsureTopic(ctx context.Context, cfg TopicConfig) error {
 // every topic that existed when Topics was called. If no controller responds within 5 s, Topics
 // returns the topics in the client's cached metadata.
 func (c *Client) Topics() []string {
-	c.router.SyncMetadataBestEffort()
+	c.router.AwaitTopicList()
 	var names []string
 	for _, t := range c.router.View.Topics() {
 		if !topics.IsInternal(t.Config.Name) {

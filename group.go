@@ -81,7 +81,12 @@ type GroupPartition struct {
 
 // Groups returns the sorted names of all groups that have members or committed offsets. It waits
 // until all group coordinators are available.
-func (c *Client) Groups(ctx context.Context) ([]string, error) { return c.router.GroupNames(ctx) }
+func (c *Client) Groups(ctx context.Context) ([]string, error) {
+	if err := c.router.AwaitRecovery(ctx); err != nil {
+		return nil, cluster.WrapError("list groups", err)
+	}
+	return c.router.GroupNames(ctx)
+}
 
 // Name returns the group's name.
 func (g *Group) Name() string { return g.name }
@@ -89,6 +94,9 @@ func (g *Group) Name() string { return g.name }
 // Info returns the group's members and its progress in each partition. If the group does not exist,
 // the error matches [ErrUnknownGroup].
 func (g *Group) Info(ctx context.Context) (GroupInfo, error) {
+	if err := g.router.AwaitRecovery(ctx); err != nil {
+		return GroupInfo{}, g.wrapError(err)
+	}
 	in, err := g.router.DescribeGroup(ctx, g.name)
 	if err != nil {
 		return GroupInfo{}, g.wrapError(err)
@@ -216,6 +224,9 @@ func (g *Group) topicPartitions(ids []partition.ID) []TopicPartition {
 // a transaction nor a handler's waiting record depends on its offsets. If ctx ends first, the offsets
 // may or may not have been committed, so call Commit again.
 func (g *Group) Commit(ctx context.Context, ps ...Position) error {
+	if err := g.router.AwaitRecovery(ctx); err != nil {
+		return g.wrapError(err)
+	}
 	if err := cluster.ValidateGroupName(g.name); err != nil {
 		return g.wrapError(err)
 	}
@@ -254,6 +265,9 @@ func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 // for the requeue topics of package service/handle, which hold dead letters to be retried.
 // Positions waits for the partitions' leaders.
 func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([]Position, error) {
+	if err := g.router.AwaitRecovery(ctx); err != nil {
+		return nil, g.wrapError(err)
+	}
 	if err := cluster.ValidateGroupName(g.name); err != nil {
 		return nil, g.wrapError(err)
 	}
@@ -301,6 +315,9 @@ func (g *Group) Reset(ctx context.Context, start Start, topics ...string) error 
 // Delete deletes the group and all its committed offsets. If the group does not exist, the error
 // matches [ErrUnknownGroup]. If it has members, the error matches [ErrGroupNotEmpty].
 func (g *Group) Delete(ctx context.Context) error {
+	if err := g.router.AwaitRecovery(ctx); err != nil {
+		return g.wrapError(err)
+	}
 	return g.wrapError(g.router.DeleteGroup(ctx, g.name))
 }
 

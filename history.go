@@ -12,7 +12,8 @@ import (
 
 // History returns an iterator over the committed records of one key, from an offset on and in order. It has all
 // records that were committed before the iteration began, and then ends. Its cost depends on those records, not on the
-// size of the partition. Deleted and expired records count as absent.
+// size of the partition. Deleted and expired records count as absent. If a transaction commits during the iteration,
+// that may end between two of its records.
 //
 // The topic must have TopicConfig.KeyHistory. Otherwise the error matches [ErrInvalidTopic]. If from follows a record
 // that a restore has lost, it matches [ErrOutOfRange].
@@ -21,7 +22,7 @@ import (
 // record. In a handler, it waits until the output of earlier calls is committed, and so does
 // [Producer.SendIfUnchanged]. If ctx ends first, the iterator yields an error that matches the context's.
 func (t *Topic) History(ctx context.Context, key []byte, from Offset) iter.Seq2[Record, error] {
-	return convertRecords(cluster.Scanner{Router: t.router}.History(ctx, t.name, bytes.Clone(key), from))
+	return convertRecords(t.afterRecovery(ctx, cluster.Scanner{Router: t.router}.History(ctx, t.name, bytes.Clone(key), from)))
 }
 
 // SendIfUnchanged stores records that have one topic and key, but only if the key's latest record is at the offset
@@ -40,6 +41,9 @@ func (t *Topic) History(ctx context.Context, key []byte, from Offset) iter.Seq2[
 // gives up with [ErrOutcomeUnknown], call SendIfUnchanged of the same producer again with the same arguments: that
 // succeeds if the earlier call has stored the records. For each partition, a producer remembers its last 65,536 such
 // calls. It recognizes them by their records, so if goroutines share a producer, give each event a unique ID.
+//
+// Limit the repeats, because the outcome can stay unknown, as after [Producer.Close]. Another producer must first look
+// for the ID in the key's whole history, including the part that a snapshot covers.
 //
 // Like [Producer.SendIf], it needs an idempotent producer, which is the default. It ignores the producer's Partitioner.
 func (p *Producer) SendIfUnchanged(ctx context.Context, last Offset, recs []Record) ([]Record, error) {

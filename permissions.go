@@ -85,6 +85,9 @@ type Permissions struct {
 
 // Permissions returns the cluster's current policy. The client needs [ACLDescribe] on the cluster.
 func (c *Client) Permissions(ctx context.Context) (Permissions, error) {
+	if err := c.router.AwaitRecovery(ctx); err != nil {
+		return Permissions{}, cluster.WrapError("read permissions", err)
+	}
 	policy, err := c.router.ACLs(ctx)
 	p := Permissions{Enforced: policy.Enforced(), SuperUsers: policy.SuperUsers()}
 	for _, e := range policy.Entries() {

@@ -33,9 +33,21 @@ type TopicInfo struct {
 // Name returns the topic's name.
 func (t *Topic) Name() string { return t.name }
 
+// awaitRecovery waits while the client's App recovers from its backup.
+func (t *Topic) awaitRecovery(ctx context.Context) error {
+	err := t.router.AwaitRecovery(ctx)
+	if err != nil {
+		return cluster.WrapError(fmt.Sprintf("topic %.300q", t.name), err)
+	}
+	return nil
+}
+
 // Info returns the topic's configuration and partitions. If the topic does not exist, the error
 // matches [ErrUnknownTopic]. See also [Partition.Info].
 func (t *Topic) Info(ctx context.Context) (TopicInfo, error) {
+	if err := t.awaitRecovery(ctx); err != nil {
+		return TopicInfo{}, err
+	}
 	found, err := t.router.Find(ctx, t.name)
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("samsa: %w", err)
@@ -54,7 +66,7 @@ func (t *Topic) Partition(n PartitionID) *Partition { return &Partition{topic: t
 // not exist. If no controller responds within 5 s, it uses the client's cached metadata.
 func (t *Topic) Partitions() []*Partition {
 	if partition.CheckName(t.name) == nil {
-		t.router.SyncMetadataBestEffort()
+		t.router.AwaitTopicList()
 	}
 	found, _ := t.router.View.Topic(t.name)
 	all := make([]*Partition, len(found.Partitions))
@@ -127,6 +139,9 @@ func (p *Partition) scanner() cluster.Scanner {
 // new leader may have to wait for its followers before it knows the high watermark. Info waits up
 // to 2 s for that, and then reports a HighWatermark of -1.
 func (p *Partition) Info(ctx context.Context) (PartitionInfo, error) {
+	if err := p.topic.awaitRecovery(ctx); err != nil {
+		return PartitionInfo{}, err
+	}
 	info, _, err := p.requestInfo(ctx, partition.InfoRequest{})
 	return info, err
 }
@@ -179,6 +194,9 @@ func (p *Partition) requestInfo(ctx context.Context, req partition.InfoRequest) 
 // none that can be read yet, it returns PartitionInfo.Stable, where readers continue. Timestamps need
 // not be in order, so records after that offset may have earlier times. OffsetAt waits for a leader.
 func (p *Partition) OffsetAt(ctx context.Context, t time.Time) (off Offset, err error) {
+	if err := p.topic.awaitRecovery(ctx); err != nil {
+		return 0, err
+	}
 	var timer cluster.AttemptTimer
 	err = p.callLeaderWithRetry(ctx, func(id partition.ID, leader BrokerID) (partition.Code, error) {
 		ctx, stop := timer.Start(ctx)
@@ -199,6 +217,9 @@ func (p *Partition) OffsetAt(ctx context.Context, t time.Time) (off Offset, err 
 // for a leader, for MinISR in-sync replicas, and for the transactions that are open below the offset.
 // It is safe to call again after a failure.
 func (p *Partition) DeleteBefore(ctx context.Context, before Offset) (start Offset, err error) {
+	if err := p.topic.awaitRecovery(ctx); err != nil {
+		return -1, err
+	}
 	if err := cluster.CheckNotInternal(p.topic.name); err != nil {
 		return -1, cluster.WrapError(fmt.Sprintf("partition %s/%d", p.topic.name, p.id), err)
 	}
@@ -250,6 +271,17 @@ func (p *Partition) Records(ctx context.Context, from Offset) iter.Seq2[Record, 
 	return convertRecords(p.scanner().Records(ctx, p.topic.name, p.id, from))
 }
 
+// afterRecovery returns an iterator that calls awaitRecovery before it starts all.
+func (t *Topic) afterRecovery(ctx context.Context, all iter.Seq2[consume.Record, error]) iter.Seq2[consume.Record, error] {
+	return func(yield func(consume.Record, error) bool) {
+		if err := t.awaitRecovery(ctx); err != nil {
+			yield(consume.Record{}, err)
+			return
+		}
+		all(yield)
+	}
+}
+
 // convertRecords converts an iterator over internal records to one over [Record] values.
 func convertRecords(all iter.Seq2[consume.Record, error]) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
@@ -277,7 +309,7 @@ func convertRecords(all iter.Seq2[consume.Record, error]) iter.Seq2[Record, erro
 // If ctx ends first, the iterator yields an error that matches the context's. Range waits for a
 // leader.
 func (p *Partition) Range(ctx context.Context, from, to Offset) iter.Seq2[Record, error] {
-	return convertRecords(p.scanner().Range(ctx, p.topic.name, p.id, from, to))
+	return convertRecords(p.topic.afterRecovery(ctx, p.scanner().Range(ctx, p.topic.name, p.id, from, to)))
 }
 
 // resolveStartOffset returns the offset that start currently refers to in the partition. It waits
@@ -300,6 +332,9 @@ func (p *Partition) resolveStartOffset(ctx context.Context, start Start) (Offset
 // for the old topic fail with [ErrUnknownTopic]. So does the next record of a producer that wrote
 // to the old topic within the last 10 s. All later records go to the new topic.
 func (c *Client) DeleteTopic(ctx context.Context, name string) error {
+	if err := c.Topic(name).awaitRecovery(ctx); err != nil {
+		return err
+	}
 	op := fmt.Sprintf("delete topic %.300q", name)
 	found, err := c.router.FindUserTopicFor(ctx, op, name, acl.Delete)
 	// Delete on the cluster also covers hidden topics, which the controller then resolves by name.
@@ -318,6 +353,9 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 // [Client.CreateTopic], AddPartitions waits for enough brokers to host the replicas, and for the
 // leaders. Producers use the new partitions within a second.
 func (c *Client) AddPartitions(ctx context.Context, topic string, total int) error {
+	if err := c.Topic(topic).awaitRecovery(ctx); err != nil {
+		return err
+	}
 	return c.router.AddPartitions(ctx, topic, total)
 }
 
@@ -331,6 +369,9 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 // what to do instead. If MinISR exceeds the number of replicas that are currently in sync, the
 // error matches [ErrNotEnoughReplicas].
 func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
+	if err := c.Topic(cfg.Name).awaitRecovery(ctx); err != nil {
+		return err
+	}
 	op := fmt.Sprintf("alter topic %.300q", cfg.Name)
 	found, err := c.router.FindUserTopicFor(ctx, op, cfg.Name, acl.AlterConfigs)
 	if err != nil {

@@ -233,6 +233,9 @@ func (t TypedTopic[T]) OpenTable(ctx context.Context, client *Client) (*Table[T]
 	if t.Decode == nil {
 		return nil, out.wrapError(errors.New("TypedTopic.Decode is nil; set it, or use JSON"))
 	}
+	if err := client.router.AwaitRecovery(ctx); err != nil {
+		return nil, out.wrapError(err)
+	}
 	decode := t.Decode
 	t.Decode = func(b []byte) (_ T, err error) {
 		defer callback.Recover("TypedTopic.Decode", &err)

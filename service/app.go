@@ -58,8 +58,9 @@ type App struct {
 
 // Client returns the App's client. The App closes it, unless it is [Config.Client].
 //
-// Until the recovery from the backup is done, it waits to send records and to create topics, but its reads
-// may find a topic missing. A function passed to [App.Go] starts after the recovery.
+// The calls that read or change records, topics or a group's offsets wait for the recovery from the
+// backup, and fail if that fails. Consumers wait only for their topics. Health checks, metrics and the
+// page do not wait. Neither do the calls that manage brokers and replicas, which a recovery may need.
 func (a *App) Client() *samsa.Client { return a.client }
 
 // Logger returns [Config.Logger], or the default that replaces it.

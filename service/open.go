@@ -31,7 +31,7 @@ const (
 // call of Open. Call [App.Run] or [App.Close] afterwards.
 //
 // The broker joins its cluster and recovers from the backup in the background, so that the probes can
-// respond meanwhile. Handlers, sends and the creation of topics wait for that.
+// respond meanwhile. Handlers, sends and reads wait for that; see [App.Client].
 func Open(ctx context.Context, cfg Config) (*App, error) {
 	d, err := newDeployment(cfg)
 	if err != nil {

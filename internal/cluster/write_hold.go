@@ -10,6 +10,8 @@ type writeHold struct{ wait func(context.Context) error }
 // HoldWrites makes the client call wait before it sends records or creates a topic, until release is
 // called. An error of wait fails the request. Either write could hide that the cluster has lost data, and
 // so prevent its recovery from a backup. The requests of a restore are not held.
+//
+// The application's reads wait too, through [Router.AwaitRecovery].
 func (r *Router) HoldWrites(wait func(context.Context) error) (release func()) {
 	hold := &writeHold{wait}
 	r.mu.Lock()
@@ -38,5 +40,31 @@ func (r *Router) awaitWriteHolds(ctx context.Context) error {
 	return nil
 }
 
-// AwaitRecovery waits like a write. A recovery also restores the ACLs, so none are known before it has ended.
-func (r *Router) AwaitRecovery(ctx context.Context) error { return r.awaitWriteHolds(ctx) }
+// AwaitRecovery waits like a write, unless ctx is from [WithoutRecoveryWait]. Until a recovery has
+// ended, topics, records, groups and ACLs may be missing only because it has yet to restore them.
+//
+// The methods that a restore or a broker uses must not call it, because the recovery depends on them.
+func (r *Router) AwaitRecovery(ctx context.Context) error {
+	if len(r.currentWriteHolds()) == 0 || ctx.Value(noRecoveryWaitKey{}) != nil {
+		return nil
+	}
+	return r.awaitWriteHolds(ctx)
+}
+
+// AwaitTopicList prepares the view for a caller that lists topics or partitions without a context.
+// It waits for a recovery only if a controller responds. Otherwise the broker may need a port that
+// the caller has yet to open.
+func (r *Router) AwaitTopicList() {
+	r.SyncMetadataBestEffort()
+	if !r.lastSyncFailed.Load() {
+		_ = r.AwaitRecovery(r.ctx) // the App reports a failure
+	}
+}
+
+type noRecoveryWaitKey struct{}
+
+// WithoutRecoveryWait returns a context for monitoring, whose reads show a recovery in progress
+// instead of waiting for it. Writes still wait.
+func WithoutRecoveryWait(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noRecoveryWaitKey{}, true)
+}

@@ -78,7 +78,7 @@ func Check(ctx context.Context, cfg Config) Report {
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline))
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(cluster.WithoutRecoveryWait(ctx), timeout)
 	defer cancel()
 	c := collector{snapshot: &s, client: cfg.Client, router: unexported.Router(cfg.Client), timeout: timeout}
 	var databases sync.WaitGroup

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
 	"github.com/samsalog/samsa/service/internal/scheduler"
@@ -69,7 +70,7 @@ func (m metricsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "ops: MetricsConfig has neither Broker nor Client; set one of them", http.StatusInternalServerError)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), scrapeTimeout(r))
+	ctx, cancel := context.WithTimeout(cluster.WithoutRecoveryWait(r.Context()), scrapeTimeout(r))
 	defer cancel()
 	var lags []groupLag
 	var errs []error

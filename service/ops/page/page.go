@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/jobs"
@@ -128,7 +129,7 @@ func (p *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else if q.Has("jobs") && r.Method == http.MethodPost {
 		timeout = jobActionTimeout
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	ctx, cancel := context.WithTimeout(cluster.WithoutRecoveryWait(r.Context()), timeout)
 	defer cancel()
 	switch {
 	case r.Method == http.MethodPost:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli/triage"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
@@ -57,7 +58,7 @@ type groupRow struct {
 
 // collectSnapshot checks the cluster, and continues the histories of previous, which may be nil.
 func collectSnapshot(client *samsa.Client, previous *snapshot) *snapshot {
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	ctx, cancel := context.WithTimeout(cluster.WithoutRecoveryWait(context.Background()), requestTimeout)
 	defer cancel()
 	s, cfg := new(snapshot), health.Config{Client: client}
 	if previous == nil { // a visitor is waiting, and there is nothing else to show

@@ -94,10 +94,10 @@ func (p *server) describeTopic(ctx context.Context, name string) (samsa.TopicInf
 	// One unresponsive partition has delayed the others, so query each partition concurrently.
 	retryCtx, cancel := context.WithTimeout(ctx, requestTimeout/4)
 	defer cancel()
-	parts := t.Partitions()
-	info.Partitions = make([]samsa.PartitionInfo, len(parts))
+	info.Partitions = make([]samsa.PartitionInfo, info.Config.Partitions)
 	var wg sync.WaitGroup
-	for i, part := range parts {
+	for i := range info.Partitions { // Topic.Partitions would wait for a recovery
+		part := t.Partition(samsa.PartitionID(i))
 		wg.Go(func() {
 			partInfo, err := part.Info(retryCtx)
 			if err != nil {
