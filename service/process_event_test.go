@@ -173,6 +173,26 @@ func TestProcessSkipsUndecodableRecordOfOtherTopicsOrWithLimitedAttempts(t *test
 	}
 }
 
+func TestProcessSkipsUndecodableCopyFromTopicWithoutKeyHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Setup(t)
+		f := journalBuild{attempts: -1, readsStrings: true}.open(t, c)
+		stop := f.goRun()
+		c.WaitIdle(t)
+		require.NoError(t, jobs.Pause(t.Context(), f.Client(), "journal"))
+		f.sendEntries("ann", "2", `"three"`, "4")
+		time.Sleep(time.Minute)
+		require.NoError(t, stop())
+
+		f = journalBuild{attempts: -1}.open(t, c)
+		defer f.goRun()()
+		require.NoError(t, jobs.Resume(t.Context(), f.Client(), "journal"))
+		time.Sleep(5 * time.Minute)
+		f.requireJournal("ann", "2", "4")
+		require.Len(t, f.deadLetterErrors("journal"), 1)
+	})
+}
+
 func TestProcessDoesNotHoldEventsForOtherPermanentFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := journalBuild{keyHistory: true, attempts: -1, keyFunction: true}.open(t, samsatest.Setup(t))
