@@ -58,9 +58,7 @@ func TestLoopWarnsOfOffsetInsideGapOfEvents(t *testing.T) {
 				_, err = offsets.Begin(t.Context(), "billing", samsa.StoredPartition{Topic: "rides", TopicID: topic.ID.String()}, test.next)
 				require.NoError(t, err)
 
-				consumer, err := client.NewConsumer(samsa.ConsumerConfig{
-					Group: "billing", Topics: []string{"rides"}, ExternalOffsets: unexported.Router(client).WarnOfLostEvents(offsets),
-				})
+				consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "billing", Topics: []string{"rides"}, ExternalOffsets: offsets})
 				require.NoError(t, err)
 				defer consumer.Close()
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
