@@ -2,12 +2,15 @@ package service
 
 import (
 	"archive/zip"
+	"log/slog"
 	"os"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
 )
 
 // The archive holds a broker's directory from the first seconds of a synctest bubble. The rides "lonely" and "stuck" have
@@ -28,4 +31,28 @@ func TestProcessContinuesFromStoredTimersAndInbox(t *testing.T) {
 		m.requireDecisions("stuck matched", "lonely canceled")
 		require.NoError(t, stop())
 	})
+}
+
+// The archive holds a broker's directory. Its process "sum" has counted a move of 75 in a topic with KeyHistory.
+func TestProcessPausesIfItsStoredOriginIsReplaced(t *testing.T) {
+	archive, err := zip.OpenReader("testdata/version-25.zip")
+	require.NoError(t, err)
+	defer archive.Close()
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, archive))
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Hour)
+		s := openStockSiteOn(t, dir)
+		defer s.stop()
+		s.recreateInput()
+		s.start()
+		s.requirePaused(75)
+	})
+}
+
+func openStockSiteOn(t *testing.T, dir string) *stockSite {
+	broker, err := samsa.Open(t.Context(), samsa.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	t.Cleanup(func() { broker.Close() })
+	return &stockSite{T: t, isProcess: true, client: broker.Client(), input: samsa.TopicConfig{Name: "moves", KeyHistory: true}}
 }
