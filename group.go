@@ -82,7 +82,7 @@ type GroupPartition struct {
 // Groups returns the sorted names of all groups that have members or committed offsets. It waits
 // until all group coordinators are available.
 func (c *Client) Groups(ctx context.Context) ([]string, error) {
-	if err := c.router.AwaitRecovery(ctx); err != nil {
+	if err := c.router.AwaitRestored(ctx); err != nil {
 		return nil, cluster.WrapError("list groups", err)
 	}
 	return c.router.GroupNames(ctx)
@@ -94,7 +94,7 @@ func (g *Group) Name() string { return g.name }
 // Info returns the group's members and its progress in each partition. If the group does not exist,
 // the error matches [ErrUnknownGroup].
 func (g *Group) Info(ctx context.Context) (GroupInfo, error) {
-	if err := g.router.AwaitRecovery(ctx); err != nil {
+	if err := g.router.AwaitRestored(ctx); err != nil {
 		return GroupInfo{}, g.wrapError(err)
 	}
 	in, err := g.router.DescribeGroup(ctx, g.name)
@@ -224,7 +224,7 @@ func (g *Group) topicPartitions(ids []partition.ID) []TopicPartition {
 // a transaction nor a handler's waiting record depends on its offsets. If ctx ends first, the offsets
 // may or may not have been committed, so call Commit again.
 func (g *Group) Commit(ctx context.Context, ps ...Position) error {
-	if err := g.router.AwaitRecovery(ctx); err != nil {
+	if err := g.router.AwaitRestored(ctx); err != nil {
 		return g.wrapError(err)
 	}
 	if err := cluster.ValidateGroupName(g.name); err != nil {
@@ -265,7 +265,7 @@ func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 // for the requeue topics of package service/handle, which hold dead letters to be retried.
 // Positions waits for the partitions' leaders.
 func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([]Position, error) {
-	if err := g.router.AwaitRecovery(ctx); err != nil {
+	if err := g.router.AwaitRestored(ctx); err != nil {
 		return nil, g.wrapError(err)
 	}
 	if err := cluster.ValidateGroupName(g.name); err != nil {
@@ -315,7 +315,7 @@ func (g *Group) Reset(ctx context.Context, start Start, topics ...string) error 
 // Delete deletes the group and all its committed offsets. If the group does not exist, the error
 // matches [ErrUnknownGroup]. If it has members, the error matches [ErrGroupNotEmpty].
 func (g *Group) Delete(ctx context.Context) error {
-	if err := g.router.AwaitRecovery(ctx); err != nil {
+	if err := g.router.AwaitRestored(ctx); err != nil {
 		return g.wrapError(err)
 	}
 	return g.wrapError(g.router.DeleteGroup(ctx, g.name))

@@ -85,7 +85,7 @@ type Permissions struct {
 
 // Permissions returns the cluster's current policy. The client needs [ACLDescribe] on the cluster.
 func (c *Client) Permissions(ctx context.Context) (Permissions, error) {
-	if err := c.router.AwaitRecovery(ctx); err != nil {
+	if err := c.router.AwaitRestored(ctx); err != nil {
 		return Permissions{}, cluster.WrapError("read permissions", err)
 	}
 	policy, err := c.router.ACLs(ctx)

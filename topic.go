@@ -35,7 +35,7 @@ func (t *Topic) Name() string { return t.name }
 
 // awaitRecovery waits while the client's App recovers from its backup.
 func (t *Topic) awaitRecovery(ctx context.Context) error {
-	err := t.router.AwaitRecovery(ctx)
+	err := t.router.AwaitRestored(ctx, t.name)
 	if err != nil {
 		return cluster.WrapError(fmt.Sprintf("topic %.300q", t.name), err)
 	}

@@ -233,7 +233,7 @@ func (t TypedTopic[T]) OpenTable(ctx context.Context, client *Client) (*Table[T]
 	if t.Decode == nil {
 		return nil, out.wrapError(errors.New("TypedTopic.Decode is nil; set it, or use JSON"))
 	}
-	if err := client.router.AwaitRecovery(ctx); err != nil {
+	if err := client.router.AwaitRestored(ctx, t.Name); err != nil {
 		return nil, out.wrapError(err)
 	}
 	decode := t.Decode

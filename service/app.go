@@ -59,8 +59,9 @@ type App struct {
 // Client returns the App's client. The App closes it, unless it is [Config.Client].
 //
 // The calls that read or change records, topics or a group's offsets wait for the recovery from the
-// backup, and fail if that fails. Consumers wait only for their topics. Health checks, metrics and the
-// page do not wait. Neither do the calls that manage brokers and replicas, which a recovery may need.
+// backup. If that fails, so do sends, and the calls for a topic that is missing. Consumers wait only
+// for their topics. Health checks, metrics and the page do not wait. Neither do the calls that manage
+// brokers and replicas, which a recovery may need.
 func (a *App) Client() *samsa.Client { return a.client }
 
 // Logger returns [Config.Logger], or the default that replaces it.

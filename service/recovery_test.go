@@ -41,9 +41,11 @@ func TestDirectWritesCannotHideAnOldDirectory(t *testing.T) {
 		results := make(chan error, 1)
 		f.Producer().SendAsync(ctx, rec, func(_ samsa.Record, err error) { results <- err })
 
-		_, err = f.Producer().SendIf(ctx, samsa.PartitionEnd{Topic: "ledger", Offset: 1}, []samsa.Record{rec})
+		_, end, err := f.Client().Topic("ledger").Partition(0).Bounds(ctx)
+		require.NoError(t, err)
+		_, err = f.Producer().SendIf(ctx, end, []samsa.Record{rec})
 		require.ErrorIs(t, err, samsa.ErrOldDirectory)
-		_, _, err = f.Client().Topic("ledger").Partition(0).Bounds(ctx)
+		_, err = f.Client().Topic("later").Info(ctx)
 		require.ErrorIs(t, err, samsa.ErrOldDirectory)
 		require.ErrorIs(t, f.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "early"}), samsa.ErrOldDirectory)
 		require.ErrorIs(t, f.Run(ctx), samsa.ErrOldDirectory)

@@ -23,9 +23,9 @@ func (r *Router) LatestInfo(ctx context.Context, topic string, p partition.Parti
 
 // Bounds returns the ID, the log start offset and the high watermark of a partition. They are those of
 // [Router.LatestInfo] while the client knows a controller. Otherwise any leader will do, so that the records of a
-// cluster that has lost its quorum can still be read. Bounds first calls [Router.AwaitRecovery].
+// cluster that has lost its quorum can still be read. Bounds first calls [Router.AwaitRestored].
 func (r *Router) Bounds(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, start, end log.Offset, err error) {
-	if err := r.AwaitRecovery(ctx); err != nil {
+	if err := r.AwaitRestored(ctx, topic); err != nil {
 		return id, 0, 0, WrapError(formatPartitionName(topic, p), err)
 	}
 	id, info, err := r.askForInfo(ctx, topic, p, r.knowsController)

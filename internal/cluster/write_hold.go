@@ -11,7 +11,7 @@ type writeHold struct{ wait func(context.Context) error }
 // called. An error of wait fails the request. Either write could hide that the cluster has lost data, and
 // so prevent its recovery from a backup. The requests of a restore are not held.
 //
-// The application's reads wait too, through [Router.AwaitRecovery].
+// The application's reads wait too, through [Router.AwaitRestored].
 func (r *Router) HoldWrites(wait func(context.Context) error) (release func()) {
 	hold := &writeHold{wait}
 	r.mu.Lock()
@@ -49,6 +49,22 @@ func (r *Router) AwaitRecovery(ctx context.Context) error {
 		return nil
 	}
 	return r.awaitWriteHolds(ctx)
+}
+
+// AwaitRestored is [Router.AwaitRecovery] for the application's calls that add no data. After a failed
+// recovery, those may still use what the cluster has. So it returns that failure only if one of the
+// topics is missing, which the failure may explain.
+func (r *Router) AwaitRestored(ctx context.Context, topics ...string) error {
+	err := r.AwaitRecovery(ctx)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	for _, name := range topics {
+		if _, exists := r.View.Topic(name); !exists {
+			return err
+		}
+	}
+	return nil
 }
 
 // AwaitTopicList prepares the view for a caller that lists topics or partitions without a context.
