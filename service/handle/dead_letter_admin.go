@@ -11,7 +11,6 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps"
 	"github.com/samsalog/samsa/internal/topics"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 )
@@ -141,83 +140,6 @@ func yieldErrorFunc(group string, yield func(Letter, error) bool) func(error) {
 	}
 }
 
-// SendBack requeues dead letters for the handlers of their group and deletes them from the
-// dead-letter topic. Each record gets a fresh set of attempts, and becomes a new dead letter if it
-// fails again. Other groups do not see the records. If [Run] has never been called for the group,
-// the error matches [samsa.ErrUnknownTopic].
-//
-// A requeued record loses its place in the order of its key. It runs between two newer records of the
-// key, or beside them if another member has their partition. It waits indefinitely for a member that
-// handles its topic, and resetting the group's offsets does not skip it.
-//
-// If SendBack returns an error, some of the dead letters may have been requeued. Call it again with
-// those that [Letters] still returns.
-//
-// If the members have different Topics, the record is forwarded through "<group>.again-<hash>". The
-// members that must read that topic rejoin the group once, within 10 s of its creation. If it cannot be
-// created, the record becomes a dead letter again, whose error names the topic.
-//
-// For a share group of Kafka clients, the error matches [samsa.ErrUnsupported], and the dead letters stay.
-func SendBack(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
-	return modifyDeadLetters(ctx, client, group, letters, func(p *samsa.Producer) error {
-		if err := checkNotShareGroup(ctx, client, group, letters); err != nil {
-			return err
-		}
-		// An operator may have deleted one of the two. The other one has the MinISR of the group's sources.
-		if err := createDeadLetterTopics(ctx, client, group, topics.DeadLetterTopic(group), topics.RequeueTopic(group)); err != nil {
-			return err
-		}
-		// A client without permission to alter the topic can still requeue. Run warns if the
-		// retention limit remains.
-		if err := disableRetention(ctx, client, topics.RequeueTopic(group)); err != nil && !errors.Is(err, samsa.ErrDenied) {
-			return err
-		}
-		requeued := make([]samsa.Record, len(letters))
-		for i, l := range letters {
-			l.Returns++
-			requeued[i] = l.encode(group)
-			requeued[i].Topic = topics.RequeueTopic(group)
-		}
-		err := sendRaisingBatchLimit(ctx, client, topics.RequeueTopic(group), func() (err error) {
-			requeued, err = sendAll(ctx, p, requeued)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		return writeTombstones(ctx, client, p, group, letters)
-	})
-}
-
-// checkNotShareGroup fails for the dead letters of a share group, whose workers do not read a requeue topic, unless
-// another kind of group has taken over its name.
-func checkNotShareGroup(ctx context.Context, client *samsa.Client, group string, letters []Letter) error {
-	if !slices.ContainsFunc(letters, func(l Letter) bool {
-		return deadletter.IsOfShareGroup(string(l.Reason))
-	}) {
-		return nil
-	}
-	info, err := unexported.Router(client).DescribeGroup(ctx, group)
-	if info.Share || errors.Is(err, samsa.ErrUnknownGroup) {
-		return fmt.Errorf("%w: a share group cannot take dead letters back; send their records to the topic again, and then drop them", samsa.ErrUnsupported)
-	}
-	return err
-}
-
-// sendAll sends records and returns those that were not acknowledged.
-func sendAll(ctx context.Context, p *samsa.Producer, recs []samsa.Record) (failed []samsa.Record, err error) {
-	if _, err = p.SendAll(ctx, recs); err == nil {
-		return nil, nil
-	}
-	batch, ok := errors.AsType[*samsa.BatchError](err)
-	for i, rec := range recs {
-		if !ok || batch.Errs[i] != nil {
-			failed = append(failed, rec)
-		}
-	}
-	return failed, err
-}
-
 // Drop permanently deletes dead letters of a group, as returned by [Letters] or [NewestLetters]. If
 // [Run] has never been called for the group, the error matches [samsa.ErrUnknownTopic].
 //
@@ -259,24 +181,31 @@ func modifyDeadLetters(ctx context.Context, client *samsa.Client, group string, 
 	return nil
 }
 
-// writeTombstones deletes dead letters by writing tombstones for their IDs. Compaction eventually
-// removes the tombstones, so each batch ends with a marker record that survives: in earlier
-// releases, Letters waits until it has read the last offset.
+// writeTombstones deletes dead letters by writing tombstones for their IDs.
 func writeTombstones(ctx context.Context, client *samsa.Client, p *samsa.Producer, group string, letters []Letter) error {
 	const batchSize = 1000
-	for ; len(letters) > 0; letters = letters[min(batchSize, len(letters)):] {
-		var batch []samsa.Record
-		for _, l := range letters[:min(batchSize, len(letters))] {
-			batch = append(batch, samsa.Record{Topic: topics.DeadLetterTopic(group), Key: []byte(l.ID())})
-		}
-		batch = append(batch, samsa.Record{Topic: topics.DeadLetterTopic(group), Key: []byte(topics.DeadLetterEndKey), Value: []byte{}})
-		err := sendRaisingBatchLimit(ctx, client, topics.DeadLetterTopic(group), func() error {
-			_, err := p.SendTogether(ctx, batch)
-			return err
-		})
-		if err != nil {
+	for batch := range slices.Chunk(letters, batchSize) {
+		if err := sendTombstones(ctx, client, p, tombstonesOf(group, batch)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// tombstonesOf returns a tombstone for each dead letter, and then a marker record that survives
+// compaction: in earlier releases, Letters waits until it has read the last offset.
+func tombstonesOf(group string, letters []Letter) (recs []samsa.Record) {
+	topic := topics.DeadLetterTopic(group)
+	for _, l := range letters {
+		recs = append(recs, samsa.Record{Topic: topic, Key: []byte(l.ID())})
+	}
+	return append(recs, samsa.Record{Topic: topic, Key: []byte(topics.DeadLetterEndKey), Value: []byte{}})
+}
+
+// sendTombstones writes the result of tombstonesOf as one batch.
+func sendTombstones(ctx context.Context, client *samsa.Client, p *samsa.Producer, recs []samsa.Record) error {
+	return sendRaisingBatchLimit(ctx, client, recs[0].Topic, func() error {
+		_, err := p.SendTogether(ctx, recs)
+		return err
+	})
 }

@@ -98,7 +98,7 @@ func TestDeadLettersAreListedAndRequeuedAcrossGaps(t *testing.T) {
 
 		f.requeueDeadLetters()
 		f.appendGaps()
-		require.Equal(t, 2, f.unhandledRecords())
+		require.Equal(t, 3, f.unhandledRecords(), "with the marker of the transaction")
 		f.runHandlersBriefly(mailGroupConfig("orders"), f.recordingHandler(""))
 		f.requireHandled("old", "new")
 		require.Empty(t, f.deadLetters())

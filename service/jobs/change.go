@@ -25,7 +25,7 @@ import (
 //
 // A job that has not entered its topic yet is canceled for all groups. If it has entered since it was
 // listed, inTime is false, and nothing changes; [ByID] follows it. A dead letter is dropped. Of concurrent
-// calls for one dead letter, one takes effect, and a failed one holds up the next for up to 30 s.
+// calls for one dead letter, one takes effect, and a killed one holds up the next for up to 30 s.
 //
 // All other jobs are changed by the member that has their partition, within 30 s. If there is none, the
 // error matches [ErrNoHandler], and if a member runs an earlier release, [samsa.ErrUnsupported]. After

@@ -22,7 +22,7 @@ var pathsAllowedToDoIO = []string{
 	"replica/internal/bitflip", "replica/internal/diskspace", "replica/internal/keyindex",
 	"service/internal/scheduler", "service/internal/lettercount", "service/internal/logread", "service/internal/pause", "service/internal/rename",
 	"service/internal/process/barrier.go", "service/internal/process/trim.go",
-	"service/internal/handover", "service/internal/sharedport",
+	"service/internal/handover", "service/internal/letterclaim", "service/internal/sharedport",
 	"service/jobs",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "offsets/sqloffsets/outbox", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets/internal/origin",
 	"offsets/sqloffsets/sqlservice", "offsets/sqloffsets/internal/ledger", "offsets/sqloffsets/internal/sqlkind",

@@ -26,6 +26,10 @@ const (
 	HeaderVariant   = "dead.variant" // absent if Variant is 0
 )
 
+// HeaderSentBack marks the tombstone of a dead letter that was sent back, as opposed to dropped. Its
+// value is the [Letter.Fingerprint] in hexadecimal, or empty if a repetition must not be skipped.
+const HeaderSentBack = "dead.sent-back"
+
 // The reasons that only share groups have.
 const (
 	ReasonRejected   = "rejected"
