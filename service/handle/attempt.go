@@ -147,7 +147,7 @@ func (w *workers) resultWithoutHandler(s *partitionState, it *window.Item) (res 
 		return res, true
 	}
 	if w.requeuer.needsForwardingToOtherMember(s, it) {
-		return w.requeuer.forwardDeadLetter(s, it), true
+		return w.requeuer.forwardDeadLetter(s, it, w.outputCommitter), true
 	}
 	if isBookkeeping(w.client, &it.Record) {
 		return attemptResult{skipped: true}, true
@@ -241,7 +241,11 @@ func (w *workers) finishAttemptInBatch(s *partitionState, it *window.Item, res a
 	if interruptOf(it).isRaised() {
 		w.discardResult(s, &res)
 	}
-	w.applyResult(s, it, res, time.Now())
+	now := time.Now()
+	if res.output != nil && !w.outbox.acceptResult(s, &res, now) { // a forwarded dead letter
+		res = resultNotStarted
+	}
+	w.applyResult(s, it, res, now)
 }
 
 // applyResult updates the window and the statistics after an attempt. The caller must hold the monitor

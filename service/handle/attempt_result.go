@@ -20,7 +20,7 @@ type attemptResult struct {
 	refusedByLimit   bool          // it is postponed until there is space for a key or a job
 	sharedWithBatch  bool          // another record of the batch may have caused the failure
 	retryDelay       time.Duration // delay before the next attempt
-	output           *outputChunk  // what a successful handler has passed to Send; nil for a batch
+	output           *outputChunk  // what a successful handler has passed to Send; nil for a batch handler
 	state            *stateCall    // the other effects of an attempt of RunState
 
 	decodeErr *samsa.DecodeError // the cause of the failure, if it is one

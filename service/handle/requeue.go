@@ -96,17 +96,26 @@ func (q *requeuer) needsForwardingToOtherMember(s *partitionState, it *window.It
 
 // forwardDeadLetter moves a requeued dead letter to the forward topic of its original topic. A
 // failure counts as a failed attempt, so the record eventually becomes a dead letter again.
-func (q *requeuer) forwardDeadLetter(s *partitionState, it *window.Item) attemptResult {
+//
+// The copy is the attempt's output, so a crash cannot repeat it. If the member may not use
+// transactions, or the topic's batch limit must be raised first, it is appended directly.
+func (q *requeuer) forwardDeadLetter(s *partitionState, it *window.Item, committer *outputCommitter) attemptResult {
 	ctx, cancel := context.WithTimeout(s.ctx, deadLetterWriteTimeout)
 	defer cancel()
 	source := it.Record.Topic
 	l := Letter{Record: it.Record, Returns: it.Returns}
 	err := q.ensureForwardTopic(ctx, source)
+	res := attemptResult{forwardedToOtherMember: true}
 	if err == nil {
-		err = q.deadLetters.appendTo(ctx, topics.ForwardTopic(q.cfg.Group, source), &l)
+		rec := l.encode(q.cfg.Group)
+		rec.Topic = topics.ForwardTopic(q.cfg.Group, source)
+		res.output, err = committer.prepareOutput(ctx, []samsa.Record{rec})
+		if isRefusal(err) || errors.Is(err, samsa.ErrTooLarge) {
+			err = q.deadLetters.appendTo(ctx, rec.Topic, &l)
+		}
 	}
 	if err == nil {
-		return attemptResult{forwardedToOtherMember: true}
+		return res
 	}
 	err = fmt.Errorf("forward the letter to a handler of topic %q: %w", source, err)
 	if errors.Is(err, samsa.ErrDenied) || errors.Is(err, samsa.ErrInvalidTopic) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/service/handle"
 	"github.com/stretchr/testify/require"
 )
 
@@ -51,6 +52,47 @@ func TestRequeuedDeadLetterReachesHandlerOfItsTopic(t *testing.T) {
 		f.requireHandled("orders: order", "refunds: refund")
 		f.requireRequeueTopicsEmpty(2)
 		f.requireLogged(0, "level=WARN")
+	})
+}
+
+func TestCrashAfterForwardingDoesNotRepeatDeadLetter(t *testing.T) {
+	forwarders := map[string]func(context.Context, *samsa.Client, handle.Config) error{
+		"single": func(ctx context.Context, client *samsa.Client, cfg handle.Config) error {
+			return handle.Run(ctx, client, cfg, noopHandler)
+		},
+		"batch": func(ctx context.Context, client *samsa.Client, cfg handle.Config) error {
+			return handle.RunBatch(ctx, client, cfg, func(context.Context, []samsa.Record) error { return nil })
+		},
+	}
+	for _, run := range forwarders {
+		withFixture(t, func(f *fixture) {
+			require.NoError(f, f.sendBackLetters(f.rejectOrders(3)...))
+			cfg := mailGroupConfig("refunds")
+			cfg.Consumer.CommitInterval = time.Hour
+			client := f.dialAnother()
+			ended := make(chan error)
+			go func() { ended <- run(f.Context(), client, cfg) }()
+			time.Sleep(5 * time.Second)
+			f.cluster.Cut(0, 1)
+			_ = client.Close()
+			<-ended
+			f.cluster.Heal()
+
+			f.startHandlers(mailGroupConfig("orders"), f.recordingHandler(""))
+			time.Sleep(5 * time.Minute)
+			f.requireHandled("0", "1", "2")
+		})
+	}
+}
+
+func TestDeadLetterIsForwardedWithoutTransactions(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.deniedOperations.Store(string(samsa.OpTransact), true)
+		require.NoError(f, f.sendBackLetters(f.rejectOrders(1)...))
+		f.runHandlersBriefly(mailGroupConfig("refunds"), f.recordingHandler("wrong: "))
+		f.runHandlersBriefly(mailGroupConfig("orders"), f.recordingHandler(""))
+		f.requireHandled("0")
+		f.requireRequeueTopicsEmpty(2)
 	})
 }
 

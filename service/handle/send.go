@@ -49,7 +49,7 @@ var (
 // is discarded, and the other records are passed to the handler again without using up an attempt.
 //
 // A transaction starts as soon as there is output, and all output that arrives meanwhile shares the
-// next one. A group without output or state uses no transactions. Failures after Send have these
+// next one. A handler without output or state needs no transactions. Failures after Send have these
 // effects:
 //   - A failed transaction is repeated with the same output, without calling the handlers again. After
 //     30 s they pause, with a WARN.
@@ -82,19 +82,28 @@ func Send(ctx context.Context, recs ...samsa.Record) error {
 	if l := call.committer.layout; l != nil && slices.ContainsFunc(recs, func(r samsa.Record) bool { return r.Topic == l.State }) {
 		return fmt.Errorf("handle: Send: %w: %q holds this handler's state; change the value that the handler receives", samsa.ErrInvalidTopic, l.State)
 	}
-	chunk := &outputChunk{records: slices.Clone(recs)}
-	err := call.committer.validateOutput(ctx, chunk.records)
-	if err == nil {
-		err = call.committer.awaitTransactor(ctx)
-	}
+	chunk, err := call.committer.prepareOutput(ctx, recs)
 	if err != nil {
 		return fmt.Errorf("handle: Send: %w", call.committer.grants().Explain(err))
+	}
+	return call.output.add(chunk)
+}
+
+// prepareOutput copies records for the outbox. It fails if a transaction could not write them.
+func (c *outputCommitter) prepareOutput(ctx context.Context, recs []samsa.Record) (*outputChunk, error) {
+	chunk := &outputChunk{records: slices.Clone(recs)}
+	err := c.validateOutput(ctx, chunk.records)
+	if err == nil {
+		err = c.awaitTransactor(ctx)
+	}
+	if err != nil {
+		return nil, err
 	}
 	for i := range chunk.records {
 		window.CopyRecordData(&chunk.records[i])
 		chunk.bytes += recordOverheadBytes + recordSize(&chunk.records[i])
 	}
-	return call.output.add(chunk)
+	return chunk, nil
 }
 
 // validateOutput returns an error if the cluster would reject one of the records for its content. It

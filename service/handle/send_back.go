@@ -189,8 +189,11 @@ func (s *letterSender) move(ctx context.Context, letters []Letter) error {
 	}
 	if !s.withoutTransactions {
 		err := sendRaisingBatchLimit(ctx, s.client, topic, func() error { return s.commit(ctx, slices.Concat(requeued, tombstones)) })
-		// A denial may also be for a topic. Only Init shows that it is for transactions.
-		if !isDeniedOrUnsupported(err) || !isDeniedOrUnsupported(s.transactor.Init(ctx)) {
+		if !isRefusal(err) || errors.Is(err, samsa.ErrOutcomeUnknown) {
+			return err
+		}
+		initErr := s.transactor.Init(ctx)
+		if !isRefusal(initErr) { // the refusal was for a topic
 			return err
 		}
 		s.withoutTransactions = true
@@ -218,12 +221,6 @@ func (s *letterSender) commit(ctx context.Context, recs []samsa.Record) error {
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
 	}
-}
-
-// isDeniedOrUnsupported is false for a request that may have had an effect before it was refused.
-func isDeniedOrUnsupported(err error) bool {
-	refused := errors.Is(err, samsa.ErrDenied) || errors.Is(err, samsa.ErrUnsupported)
-	return refused && !errors.Is(err, samsa.ErrOutcomeUnknown)
 }
 
 // checkNotShareGroup fails for the dead letters of a share group, whose workers do not read a requeue topic, unless
