@@ -100,7 +100,7 @@ func TestLagIncludesNeverConsumedPartitionsWhileGroupIsEmpty(t *testing.T) {
 		require.NoError(f, err)
 		lags, err := handle.LagOf(f.Context(), f.client, info)
 		require.NoError(f, err)
-		require.Equal(f, []handle.Lag{{Topic: "mail.again", Records: 1}, {Topic: "orders"}, {Topic: "refunds", Records: 1}}, withoutAges(lags))
+		require.Equal(f, []handle.Lag{{Topic: "mail.again", Records: 2}, {Topic: "orders"}, {Topic: "refunds", Records: 1}}, withoutAges(lags)) // SendBack adds a marker
 	})
 }
 

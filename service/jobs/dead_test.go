@@ -56,10 +56,10 @@ func TestDeadLetterCanBeChangedAfterFailedRunNow(t *testing.T) {
 		}
 		f.denied.Clear()
 		require.Equal(f, letters, f.list(jobs.Query{}))
-		require.True(f, f.runNow(letters[0].Ref))
 		began := time.Now()
+		require.True(f, f.runNow(letters[0].Ref))
 		require.False(f, f.cancel(letters[1].Ref), "the failed call may have sent it back")
-		require.Less(f, time.Since(began), 3*time.Second, "its claim has expired meanwhile")
+		require.Less(f, time.Since(began), time.Second, "the failed calls have released their claims")
 		require.Zero(f, f.count())
 	})
 }

@@ -33,7 +33,10 @@ const (
 func (s *site) sendBack(letters ...handle.Letter) {
 	s.Helper()
 	require.NotEmpty(s, letters)
-	require.NoError(s, handle.SendBack(s.ctx, s.client, "billing", letters...))
+	for _, l := range letters {
+		l.Time = time.Time{} // SendBack then skips no repetition, which the handler must recognize
+		require.NoError(s, handle.SendBack(s.ctx, s.client, "billing", l))
+	}
 }
 
 func (s *site) reset(group string) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -257,6 +258,10 @@ func (l *life) deadLetters(group string) (all []handle.Letter) {
 }
 
 func (l *life) sendBack(group string, letters []handle.Letter) {
+	letters = slices.Clone(letters)
+	for i := range letters {
+		letters[i].Time = time.Time{} // SendBack then skips no repetition, which the handler must recognize
+	}
 	if len(letters) > 0 {
 		require.NoError(l, handle.SendBack(l.ctx, l.cluster.Client(), group, letters...))
 	}
