@@ -142,10 +142,7 @@ func (s *letterSender) claimAndMove(ctx context.Context, letters []Letter) error
 		return s.move(ctx, letters)
 	}
 	from, err := s.client.Topic(topics.DeadLetterTopic(s.group)).Partition(0).OffsetAt(ctx, oldest)
-	if isUnreadable(err) {
-		return s.move(ctx, letters)
-	}
-	if err != nil {
+	if err != nil && !isUnreadable(err) { // Do reports that as ErrUnreadable
 		return err
 	}
 	moved := false

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -103,6 +104,24 @@ func (w *world) sendBack(client *samsa.Client, letters []handle.Letter) {
 	if len(letters) > 0 {
 		_ = handle.SendBack(w.ctx, client, jobGroup, letters...) // the others stay dead letters
 	}
+}
+
+// sendBackInTwoSteps is like a SendBack that may not use transactions.
+func (w *world) sendBackInTwoSteps(client *samsa.Client, letters []handle.Letter) {
+	producer, err := client.NewProducer(samsa.ProducerConfig{})
+	w.must(err)
+	defer producer.Close()
+	for _, l := range letters {
+		r := l.Record
+		w.repaired.Store(string(r.Value), true)
+		stored := deadletter.Letter{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: r.Time, Key: r.Key, Value: r.Value, Returns: l.Returns + 1}
+		rec := samsa.Record{Topic: requeueTopic}
+		rec.Key, rec.Value, rec.Headers = stored.Encode(jobGroup)
+		if _, err := producer.Send(w.ctx, rec); err != nil {
+			return // they stay dead letters
+		}
+	}
+	_ = handle.Drop(w.ctx, client, jobGroup, letters...)
 }
 
 // finishJobs verifies that a handler of a restored cluster receives each job that has no result yet.

@@ -70,7 +70,7 @@ func (w *world) failJobDuringCut() {
 // sendBackDuringCut moves a job from the dead letters to the requeued ones between the reads of their ends.
 func (w *world) sendBackDuringCut() {
 	var letters []handle.Letter
-	w.race(func() { letters = w.makeLetter() }, call{opEnd, deadTopic}, func() { w.sendBack(w.client, letters) })
+	w.race(func() { letters = w.makeLetter() }, call{opEnd, deadTopic}, func() { w.sendBackInTwoSteps(w.client, letters) })
 }
 
 // deposeLeaderDuringCut is like sendBackDuringCut, but the writer then asks a deposed leader for the end
@@ -91,7 +91,7 @@ func (w *world) deposeLeaderDuringCut() {
 		// The client of the steps might get its metadata from the isolated broker, and be late.
 		other := w.broker(leader%3 + 1).Client()
 		await(time.Minute, func() bool { return viewedLeader(other, requeueTopic) != leader })
-		w.sendBack(other, letters)
+		w.sendBackInTwoSteps(other, letters)
 	})
 	w.network.Heal()
 	w.awaitISR()
