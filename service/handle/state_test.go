@@ -211,6 +211,10 @@ func TestStateCountsDeadLetterOnce(t *testing.T) {
 			f.requireState(map[string]int{})
 			stop()
 			letters := f.deadLetters()
+			for i := range letters {
+				letters[i].Time = time.Time{} // SendBack then skips no repetition
+			}
+			f.deniedOperations.Store(string(samsa.OpTransact), true)
 			f.deniedOperations.Store("write mail.dead", true)
 			require.Error(f, handle.SendBack(f.Context(), f.client, "mail", letters...), "it requeues them, but cannot delete them")
 			f.deniedOperations.Clear()

@@ -249,6 +249,7 @@ func TestNewOwnerFindsAReceiptInAStateWithoutValues(t *testing.T) {
 		var letters []handle.Letter
 		for l, err := range handle.Letters(c.t.Context(), c.broker.Client(), "g") {
 			require.NoError(c.t, err)
+			l.Time = time.Time{} // SendBack then skips no repetition
 			letters = append(letters, l)
 		}
 		for range 2 {

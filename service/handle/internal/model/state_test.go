@@ -88,6 +88,7 @@ func (m *model) addMisplacedInputs() {
 func (m *model) sendBack() {
 	for l, err := range handle.Letters(m.t.Context(), m.broker.Client(), "g") {
 		require.NoError(m.t, err)
+		l.Time = time.Time{} // SendBack then skips no repetition
 		require.NoError(m.t, handle.SendBack(m.t.Context(), m.broker.Client(), "g", slices.Repeat([]handle.Letter{l}, 1+rand.N(2))...))
 	}
 }
