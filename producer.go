@@ -25,6 +25,7 @@ type ProducerConfig struct {
 
 	// Linger is how long the producer waits for more records before it sends a batch to an idle
 	// partition. While a batch is in flight, the next one accumulates records regardless of Linger.
+	// The wait ends early when the batch or the buffer is full.
 	//
 	// By default, the producer does not wait.
 	Linger time.Duration

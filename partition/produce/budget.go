@@ -46,6 +46,7 @@ type memoryBudget struct {
 	extraBytesForCallbacks  int        // bytes by which the limit may be exceeded while callbacks run
 	finishedCallbackBatches int        // number of batches whose callbacks have returned
 	waiters                 []*budgetWaiter
+	exhausted               chan struct{}               // see whenExhausted; nil if nobody has asked for it
 	runningCallbacks        map[*budgetAccount]struct{} // the partitions whose senders are running callbacks
 }
 
@@ -95,6 +96,10 @@ func (b *memoryBudget) waitForSpace(ctx context.Context, closed <-chan struct{},
 	c := &budgetWaiter{account: a, wantedBytes: n, isCallback: b.isCalledFromCallback(), granted: make(chan struct{})}
 	b.addWaiter(c)
 	b.grantWaiters() // c may overtake the others
+	if len(b.waiters) > 0 && b.exhausted != nil {
+		close(b.exhausted)
+		b.exhausted = nil
+	}
 	rounds := b.finishedCallbackBatches
 	var stallTimer *time.Timer
 	var stalled <-chan time.Time // nil unless a callback may be waiting for the caller
@@ -130,6 +135,20 @@ func (b *memoryBudget) waitForSpace(ctx context.Context, closed <-chan struct{},
 	}
 	b.grantWaiters() // the next waiter may need fewer bytes
 	return err
+}
+
+// whenExhausted returns a channel that is closed when a caller has to wait for space. It reports true
+// instead if one is waiting already.
+func (b *memoryBudget) whenExhausted() (later <-chan struct{}, now bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.waiters) > 0 {
+		return nil, true
+	}
+	if b.exhausted == nil {
+		b.exhausted = make(chan struct{})
+	}
+	return b.exhausted, false
 }
 
 // pendingBytes returns the size of all reservations. The caller holds mu.

@@ -36,15 +36,6 @@ func (q *partitionQueue) chargeOverhead(tolerance int) {
 	}
 }
 
-// isCurrentBatchFull reports whether the current batch must be sealed. With Linger, that includes a batch
-// whose overhead takes half of the buffer, or it would wait for records that cannot be admitted. The
-// caller holds mu.
-func (q *partitionQueue) isCurrentBatchFull() bool {
-	b, cfg := q.currentBatch, &q.producer.cfg
-	crowdsBuffer := cfg.Linger > 0 && b.chargedOverhead >= cfg.BufferBytes/2
-	return crowdsBuffer || b.builder.Size() >= q.batchSizeLimit()
-}
-
 // reusableBytes returns the memory that an empty batch keeps for its next use.
 func (b *batch) reusableBytes() int {
 	const entryBytes, contextBytes = 32, 24

@@ -126,15 +126,23 @@ func TestBatchPoolCountsEntriesAndContexts(t *testing.T) {
 	}
 }
 
-func TestLingerDoesNotWaitOnceOverheadHasFilledTheBuffer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const linger = time.Second
-		p := startProducer(t, Config{BufferBytes: 1 << 20, Linger: linger}, newFakeCluster())
-		began := time.Now()
-		for range 10_000 {
-			ctx, cancel := context.WithCancel(t.Context())
-			p.Send(ctx, newRecord("a"), ReceiverFunc(func(RecordMetadata, error) { cancel() }))
+func TestLingerEndsOnlyWhenTheBufferIsFull(t *testing.T) {
+	const linger = time.Second
+	for _, partitions := range []int{1, 12} {
+		for records, lingers := range map[int]bool{1000: true, 10_000: false} {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeCluster()
+				f.partitions = partitions
+				p := startProducer(t, Config{BufferBytes: 1 << 20, Linger: linger}, f)
+				began := time.Now()
+				for i := range records {
+					ctx, cancel := context.WithCancel(t.Context())
+					p.Send(ctx, &Record{Topic: "t", Key: []byte{byte(i)}}, ReceiverFunc(func(RecordMetadata, error) { cancel() }))
+				}
+				require.Zero(t, time.Since(began))
+				time.Sleep(linger - 1)
+				require.Equal(t, lingers, len(f.writtenBatches()) == 0)
+			})
 		}
-		require.Less(t, time.Since(began), linger)
-	})
+	}
 }

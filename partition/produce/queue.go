@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -138,7 +137,7 @@ func (q *partitionQueue) currentBatchTooOld() bool {
 // sealIfFullAndPlanSends seals the current batch if it is full, and records in res which sends the
 // caller must start. The caller holds mu.
 func (q *partitionQueue) sealIfFullAndPlanSends(res *enqueueResult) {
-	if q.isCurrentBatchFull() {
+	if q.currentBatch.builder.Size() >= q.batchSizeLimit() {
 		q.sealCurrentBatch()
 	} else {
 		q.chargeOverhead(overheadStep)
@@ -266,7 +265,7 @@ func (q *partitionQueue) nextBatch(linger bool) *batch {
 		default:
 		}
 		q.mu.Unlock()
-		sleep.UntilEvent(q.producer.ctx, q.senderWakeup, q.producer.cfg.Linger) // a full batch or a flush ends it early
+		q.linger()
 		q.mu.Lock()
 	}
 	var b *batch
@@ -281,6 +280,23 @@ func (q *partitionQueue) nextBatch(linger bool) *batch {
 		go q.sendPipelinedBatch(other)
 	}
 	return b
+}
+
+// linger waits for more records. It ends early once none can be added, because the batch or the buffer
+// is full, and for a flush.
+func (q *partitionQueue) linger() {
+	exhausted, isExhausted := q.producer.memoryBudget.whenExhausted()
+	if isExhausted {
+		return
+	}
+	timer := time.NewTimer(q.producer.cfg.Linger)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-q.senderWakeup:
+	case <-exhausted:
+	case <-q.producer.ctx.Done():
+	}
 }
 
 // completeBatch removes b, the oldest batch in flight, after its receivers have been notified.
