@@ -144,8 +144,7 @@ func DecodeReadRequest(b []byte) (ReadRequest, error) {
 	d := newDecoder(b)
 	m := ReadRequest{MaxWaitMs: d.Int32(), MinBytes: d.Int32(), MaxBytes: d.Int32()}
 	m.Partitions = decodeList(d, maxListLength, minEncodedReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartitionRequest() })
-	var err error
-	m.Uncommitted, m.Fill, err = d.readFetchFlags()
+	err := d.readFlagFields(&m.Uncommitted, &m.Fill)
 	return m, err
 }
 

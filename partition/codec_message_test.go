@@ -50,6 +50,8 @@ func TestMessagesCarryOptionalTransactionFields(t *testing.T) {
 		codecOf(SessionRequest{Uncommitted: true}, DecodeSessionRequest),
 		codecOf(ReadRequest{Fill: true}, DecodeReadRequest),
 		codecOf(SessionRequest{Uncommitted: true, Fill: true}, DecodeSessionRequest),
+		codecOf(SessionRequest{ReportEnds: true}, DecodeSessionRequest),
+		codecOf(SessionResponse{Ends: []SessionAnswer{{ID{ridesTopicID, 7}, ReadAnswer{HighWatermark: 9, Undecided: 4, Start: 2}}}}, DecodeSessionResponse),
 		codecOf(FindTimeRequest{Uncommitted: true}, DecodeFindTimeRequest),
 		codecOf(FindMaxTimeRequest{Uncommitted: true}, DecodeFindMaxTimeRequest),
 		codecOf(ReadResponse{Partitions: results}, DecodeReadResponse),

@@ -34,6 +34,9 @@ type (
 
 		// Fill and Remote are as in [ReadRequest]. They apply to the response to this request.
 		Fill, Remote bool
+
+		// ReportEnds requests [SessionResponse.Ends]. Releases up to 0.8.0 ignore it.
+		ReportEnds bool
 	}
 
 	// SessionResponse lists the partitions that have records or an error, and which thereby leave
@@ -42,6 +45,11 @@ type (
 		Session    int64 // 0 if there is no session after this response
 		Lost       bool  // the session is unknown or a request was missed; Partitions is empty
 		Partitions []SessionAnswer
+
+		// Ends has the offsets, taken after the last read, of the partitions with records that the
+		// response omits: those that it postpones, which stay in the session, and those in Partitions
+		// that have grown meanwhile. Only ID, HighWatermark, Undecided and Start are set.
+		Ends []SessionAnswer
 	}
 	// SessionAnswer is the result for one partition of a fetch session.
 	SessionAnswer struct {
@@ -53,7 +61,10 @@ type (
 // NoSession is the session epoch of a request that does not open a session.
 const NoSession = -1
 
-const minEncodedSessionResultSize = minEncodedIDSize + minEncodedReadResultSize
+const (
+	minEncodedSessionResultSize = minEncodedIDSize + minEncodedReadResultSize
+	minEncodedSessionEndSize    = minEncodedIDSize + 3*8
+)
 
 // Encode appends m to a message.
 func (m *SessionRequest) Encode(w *wire.Writer) {
@@ -66,6 +77,7 @@ func (m *SessionRequest) Encode(w *wire.Writer) {
 	EncodeIDs(w, m.Forgotten)
 	encodeFlagField(w, 1, m.Uncommitted)
 	encodeFlagField(w, 2, m.Fill)
+	encodeFlagField(w, 3, m.ReportEnds)
 }
 
 // DecodeSessionRequest is the inverse of Encode.
@@ -77,8 +89,7 @@ func DecodeSessionRequest(b []byte) (SessionRequest, error) {
 	if m.Epoch < NoSession {
 		d.failMalformedf("session epoch %d", m.Epoch)
 	}
-	var err error
-	m.Uncommitted, m.Fill, err = d.readFetchFlags()
+	err := d.readFlagFields(&m.Uncommitted, &m.Fill, &m.ReportEnds)
 	return m, err
 }
 
@@ -92,6 +103,26 @@ func (m *SessionResponse) Encode(w *wire.Writer) {
 		p.encode(w)
 	})
 	encodeUndecidedField(w, 1, m.Partitions)
+	if len(m.Ends) > 0 {
+		w.Field(2, func(w *wire.Writer) { encodeList(w, m.Ends, SessionAnswer.encodeEnd) })
+	}
+}
+
+func (p SessionAnswer) encodeEnd(w *wire.Writer) {
+	p.ID.Encode(w)
+	w.Int64(int64(p.HighWatermark))
+	w.Int64(int64(p.Undecided))
+	w.Int64(int64(p.Start))
+}
+
+func decodeSessionEnds(r *wire.Reader) []SessionAnswer {
+	return wire.List(r, maxListLength, minEncodedSessionEndSize, func() (end SessionAnswer) {
+		end.ID = DecodeID(r)
+		end.HighWatermark = log.Offset(r.Int64())
+		end.Undecided = log.Offset(r.Int64())
+		end.Start = log.Offset(r.Int64())
+		return end
+	})
 }
 
 // DecodeSessionResponse is the inverse of Encode.
@@ -105,21 +136,20 @@ func DecodeSessionResponse(b []byte) (SessionResponse, error) {
 		for i := 0; field == 1 && i < len(m.Partitions); i++ {
 			m.Partitions[i].Undecided = log.Offset(r.Int64())
 		}
+		if field == 2 {
+			m.Ends = decodeSessionEnds(r)
+		}
 	})
 	return m, err
 }
 
-// readFetchFlags reads the optional fields of a ReadRequest or a SessionRequest.
-func (d *decoder) readFetchFlags() (uncommitted, fill bool, err error) {
-	err = d.readOptionalFields(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			uncommitted = r.Bool()
-		case 2:
-			fill = r.Bool()
+// readFlagFields reads the optional fields of a message in which they are all flags, numbered from 1.
+func (d *decoder) readFlagFields(flags ...*bool) error {
+	return d.readOptionalFields(func(field int, r *wire.Reader) {
+		if field >= 1 && field <= len(flags) {
+			*flags[field-1] = r.Bool()
 		}
 	})
-	return uncommitted, fill, err
 }
 
 // encodeUndecidedField appends an optional field with Undecided of each result, unless all are 0.

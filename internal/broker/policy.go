@@ -138,6 +138,9 @@ func filterSessionResponse(a *authorizer, _ partition.SessionRequest, resp parti
 			result.ReadAnswer, data[i] = partition.ReadAnswer{Code: p.code}, p.denial
 		}
 	}
+	resp.Ends = slices.DeleteFunc(resp.Ends, func(end partition.SessionAnswer) bool {
+		return codes.checkTopic(a, end.ID.Topic).code != partition.OK
+	})
 	return resp, data
 }
 

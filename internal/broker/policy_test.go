@@ -358,9 +358,9 @@ func TestMalformedRequestFailsBeforeAuthorization(t *testing.T) {
 func TestFetchSessionResponseIsAuthorizedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openBroker(t)
-		rides := b.createTopic(t, "rides")
+		rides, fares := b.createTopic(t, "rides"), b.createTopic(t, "fares")
 		fetch := func(req partition.SessionRequest) (partition.SessionResponse, [][]byte) {
-			req.MaxBytes = 1 << 20
+			req.MaxBytes, req.ReportEnds = 1, true // one partition is postponed
 			f, _, err := b.call(t, "", protocol.ReadSession.RequestFrame(req))
 			require.NoError(t, err)
 			resp, err := partition.DecodeSessionResponse(f.Head)
@@ -368,15 +368,19 @@ func TestFetchSessionResponseIsAuthorizedAgain(t *testing.T) {
 			return resp, f.Data
 		}
 		b.allow = func(samsa.Request) bool { return true }
-		opened, _ := fetch(partition.SessionRequest{Partitions: []partition.ReadPartition{{ID: rides, Epoch: log.NoEpoch, MaxBytes: 1 << 20}}})
+		opened, _ := fetch(partition.SessionRequest{Partitions: []partition.ReadPartition{
+			{ID: rides, Epoch: log.NoEpoch, MaxBytes: 1 << 20}, {ID: fares, Epoch: log.NoEpoch, MaxBytes: 1 << 20},
+		}})
 		require.NotZero(t, opened.Session)
 
 		b.allow = nil
 		producer, err := b.Client().NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
-		_, err = producer.Send(t.Context(), samsa.Record{Topic: "rides", Value: []byte("v")})
+		_, err = producer.SendAll(t.Context(), []samsa.Record{{Topic: "rides", Value: []byte("v")}, {Topic: "fares", Value: []byte("v")}})
 		require.NoError(t, err)
+		synctest.Wait()
 		resp, data := fetch(partition.SessionRequest{Session: opened.Session, Epoch: 1})
+		require.Empty(t, resp.Ends)
 		require.Len(t, resp.Partitions, 1)
 		require.Equal(t, partition.Denied, resp.Partitions[0].Code)
 		require.Equal(t, [][]byte{nil}, data)

@@ -72,7 +72,7 @@ func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Res
 			return recordBytes(resp) > 0
 		})
 		if req.Version >= 7 && req.SessionEpoch == initialSessionEpoch {
-			resp.SessionID = c.openFetchSession(req)
+			resp.SessionID = c.openFetchSession(req, resp)
 		}
 	}
 	if req.Version >= 16 {

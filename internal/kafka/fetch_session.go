@@ -16,9 +16,9 @@ import (
 )
 
 // A fetch session (KIP-227) saves a client with many partitions from listing all of them in every
-// fetch. The listener remembers the partitions, and responds only with those that have records or
-// an error. It reads from the leaders through Samsa's own fetch sessions, one per leader; see
-// fetch_session_leader.go.
+// fetch. The listener remembers the partitions, and responds only with those that have records, a
+// new end or an error; see fetch_session_response.go. It reads from the leaders through Samsa's own
+// fetch sessions, one per leader; see fetch_session_leader.go.
 //
 // A session belongs to one connection. A client that reconnects gets FETCH_SESSION_ID_NOT_FOUND and
 // opens a new one.
@@ -49,6 +49,7 @@ type fetchSession struct {
 	queuedPartitions      []*sessionPartition // partitions waiting to be attached to a leader session
 	responsePartitions    []*sessionPartition // partitions in the current or latest response
 	unreportedPartitions  []*sessionPartition // partitions whose offsets the client has yet to learn
+	movedPartitions       []*sessionPartition // partitions that have a movedEnd
 	metadataChanged       <-chan struct{}     // identifies the metadata that revalidateTopicsAndLeaders last saw
 	policy                *acl.Policy         // the ACLs that it applied, which may be older than that metadata
 	revalidateAt          time.Time
@@ -75,6 +76,9 @@ type sessionPartition struct {
 	queuedForLeader bool                // it is in fetchSession.queuedPartitions
 	removedByClient bool                // the client has removed it from the session
 	timesDeferred   int                 // consecutive responses that had no space for its records
+
+	reportedEnd log.Offset            // the readable end in the latest response that named it
+	movedEnd    *partition.ReadAnswer // later offsets for the current response, or nil
 
 	errorCode  int16 // this and the fields below hold the result for the next response
 	result     partition.ReadAnswer
@@ -120,7 +124,7 @@ func (c *conn) fetchSessionFor(req *kmsg.FetchRequest) (*fetchSession, int16) {
 
 // openFetchSession creates a session with the partitions of a full fetch, and returns its ID. It
 // returns 0 if there are no partitions or the cache is full.
-func (c *conn) openFetchSession(req *kmsg.FetchRequest) int32 {
+func (c *conn) openFetchSession(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) int32 {
 	s := &fetchSession{
 		id:             rand.Int32N(math.MaxInt32) + 1,
 		epoch:          initialSessionEpoch + 1,
@@ -132,6 +136,12 @@ func (c *conn) openFetchSession(req *kmsg.FetchRequest) int32 {
 	}
 	s.updatePartitions(req.Topics)
 	s.unreportedPartitions = nil // the full fetch has responded for them
+	for _, t := range resp.Topics {
+		partitions := s.topics[s.topicKey(t.Topic, t.TopicID)].partitions
+		for i := range t.Partitions {
+			s.noteReported(partitions[t.Partitions[i].Partition], &t.Partitions[i])
+		}
+	}
 	s.cacheEntry = &sessionCacheEntry{partitionCount: s.partitionCount, onEvict: func() { s.releaseResources(c.listener) }}
 	if s.partitionCount == 0 {
 		return 0
@@ -191,69 +201,8 @@ func (s *fetchSession) incrementalFetch(ctx context.Context, c *conn, req *kmsg.
 	if !s.leaderDeclinedSession {
 		resp.SessionID = s.id
 	}
-	topicIndex := make(map[*sessionTopic]int)
-	respond := func(t *sessionTopic, respPart kmsg.FetchResponseTopicPartition) {
-		i, known := topicIndex[t]
-		if !known {
-			i = len(resp.Topics)
-			topicIndex[t] = i
-			respTopic := kmsg.NewFetchResponseTopic()
-			respTopic.Topic, respTopic.TopicID = t.name, t.id
-			resp.Topics = append(resp.Topics, respTopic)
-		}
-		resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, respPart)
-	}
-	s.limitResponseSize(req.MaxBytes)
-	for _, p := range s.responsePartitions {
-		s.removeFromLeaderSession(p) // it may await further records, at an offset that the client has not requested
-		respPart := newFetchPartitionResponse(p.index, p.errorCode)
-		if p.errorCode == 0 {
-			setFetchResult(&respPart, p.result, p.records)
-		}
-		respond(p.topic, respPart)
-		p.records = nil
-	}
-	s.reportIdlePartitions(ctx, c, respond)
+	resp.Topics = s.responseTopics(ctx, c, req.MaxBytes)
 	return resp
-}
-
-// limitResponseSize drops the records that exceed maxBytes. The partitions whose records have been
-// dropped most often come first, so that none starves.
-func (s *fetchSession) limitResponseSize(maxBytes int32) {
-	slices.SortStableFunc(s.responsePartitions, func(a, b *sessionPartition) int { return b.timesDeferred - a.timesDeferred })
-	limit := fetchLimit{remaining: int(maxBytes)}
-	for _, p := range s.responsePartitions {
-		hadRecords := len(p.records) > 0
-		if p.records = limit.take(p.records); hadRecords && len(p.records) == 0 {
-			p.timesDeferred++
-		} else {
-			p.timesDeferred = 0
-		}
-	}
-}
-
-// reportIdlePartitions responds with the offsets of the partitions without records that the
-// request has added, or that have recovered from an error. Their leader sessions stay silent, but the
-// client needs the high watermark to know its lag.
-func (s *fetchSession) reportIdlePartitions(ctx context.Context, c *conn, respond func(*sessionTopic, kmsg.FetchResponseTopicPartition)) {
-	idle := slices.DeleteFunc(s.unreportedPartitions, func(p *sessionPartition) bool { return p.leaderSession == nil })
-	if s.unreportedPartitions = nil; len(idle) == 0 {
-		return
-	}
-	parts := make([]*fetchPartition, len(idle))
-	for i, p := range idle {
-		parts[i] = &fetchPartition{readRequest: p.readRequest, resp: new(newFetchPartitionResponse(p.index, 0))}
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxFetchWait)
-	defer cancel()
-	_, leaders := c.pendingPartitionsByLeader(parts)
-	c.readFromLeaders(ctx, leaders, partition.ReadRequest{})
-	for i, p := range parts {
-		if p.responseFilled && p.resp.ErrorCode == 0 {
-			p.resp.RecordBatches = []byte{} // records that have just arrived come through the leader session
-			respond(idle[i].topic, *p.resp)
-		}
-	}
 }
 
 // updatePartitions adds partitions to the session, or updates their fetch offsets.

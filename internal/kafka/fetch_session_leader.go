@@ -206,6 +206,7 @@ func (ls *leaderFetchSession) nextRequest(wait time.Duration, maxBytes int32) pa
 		Forgotten:   ls.partitionsToForget,
 		Uncommitted: ls.uncommitted,
 		Fill:        true,
+		ReportEnds:  true,
 	}
 	ls.partitionsToAdd, ls.partitionsToForget = nil, nil
 	ls.epoch++
@@ -220,10 +221,7 @@ func (r *leaderFetchResult) fetchFromLeader(ctx context.Context, l *Listener, re
 // whether partitions were requeued because their leader or its session is gone.
 func (s *fetchSession) applyLeaderResult(l *Listener, result leaderFetchResult) (size int, requeued bool) {
 	for i, got := range result.resp.Partitions {
-		var p *sessionPartition
-		if t := s.topicsByID[got.ID.Topic]; t != nil {
-			p = t.partitions[int32(got.ID.Partition)]
-		}
+		p := s.readablePartition(got.ID)
 		if p == nil || p.leaderSession != result.session {
 			continue
 		}
@@ -235,6 +233,11 @@ func (s *fetchSession) applyLeaderResult(l *Listener, result leaderFetchResult) 
 			continue
 		}
 		size += s.addToResponse(p, got.ReadAnswer, l.batchesForClient(p.nextRead(), result.recordBatches[i]))
+	}
+	for _, end := range result.resp.Ends {
+		if p := s.readablePartition(end.ID); p != nil {
+			s.noteEnd(p, end.ReadAnswer)
+		}
 	}
 	if result.err == nil && !result.resp.Lost && result.resp.Session != 0 {
 		result.session.id = result.resp.Session
@@ -260,6 +263,15 @@ func (s *fetchSession) applyLeaderResult(l *Listener, result leaderFetchResult) 
 	return size, requeued
 }
 
+// readablePartition returns a partition of the session that the client may read, or nil.
+func (s *fetchSession) readablePartition(id partition.ID) *sessionPartition {
+	t := s.topicsByID[id.Topic]
+	if t == nil {
+		return nil
+	}
+	return t.partitions[int32(id.Partition)]
+}
+
 // addToResponse adds a leader's result for p to the current response, and returns the size of the added
 // records.
 func (s *fetchSession) addToResponse(p *sessionPartition, result partition.ReadAnswer, batches []byte) int {
@@ -271,12 +283,14 @@ func (s *fetchSession) addToResponse(p *sessionPartition, result partition.ReadA
 		continues := result.Code == partition.OK && len(records) >= log.BatchOverhead && log.Batch(records).First() >= p.nextOffset
 		if !continues || len(records) > int(p.nextRead().MaxBytes) {
 			s.respondNow = true // the next fetch gets this result
+			s.noteEnd(p, result)
 			return 0
 		}
 		p.records = append(p.records, records...)
 	case len(batches) > 0 && len(records) == 0 && next > p.readRequest.From:
 		p.readRequest.From, s.skippedEmptyBatches = next, true
 		s.queueForLeader(p)
+		s.noteEnd(p, result)
 		return 0
 	default:
 		p.records = slices.Clip(records) // an append must not write to the leader's buffer

@@ -47,7 +47,7 @@
 //   - The addresses that a moved or copied cluster may use: addresses.go
 //   - Appends, and conditional appends: produce.go, produce_if.go
 //   - Appends that never wait, and the journal: produce_buffered.go, journal.go
-//   - Fetch sessions of consumers: read_session.go
+//   - Fetch sessions of consumers: read_session.go, read_session_ends.go
 //   - Probes before a reassignment: confirm_replicas.go
 //   - Confirming a leader before a read: confirm_leader.go, peer_poller.go
 //   - Probes of the links to other brokers: links.go

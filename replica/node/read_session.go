@@ -24,6 +24,7 @@ type consumerSession struct {
 	fetchSession
 	id          int64         // 0 if the session ends with its first response
 	requestLock chan struct{} // semaphore: held by the request that is being served
+	live        readQueue     // ready partitions that were taken but not read; they precede the other ready ones
 	backlogs    sessionBacklogs
 }
 
@@ -55,7 +56,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 		k.add(&part, replica.FetchPartition{ID: p.ID, Fetch: p.From, MaxBytes: p.MaxBytes, HighWatermark: p.From})
 	}
 	timeout := time.Duration(req.MaxWaitMs) * time.Millisecond
-	if len(resp.Partitions) > 0 || !k.backlogs.isEmpty() {
+	if len(resp.Partitions) > 0 || !k.live.isEmpty() || !k.backlogs.isEmpty() {
 		timeout = 0
 	}
 	if !k.waitForUpdate(ctx, n, timeout) {
@@ -67,9 +68,18 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	}
 	reservation := fetchbudget.FromContext(ctx)
 	params := replica.Serving{Budget: max(int(reservation.LimitBytes(req.MaxBytes)), 1), Fill: req.Fill, Remote: req.Remote}
-	data := n.readSessionPartitions(k, &resp, nil, params, reservation)
+	var served []local.Part
+	noteServed := func(part *local.Part) {
+		if req.ReportEnds {
+			served = append(served, *part)
+		}
+	}
+	data := n.readSessionPartitions(k, &resp, nil, params, reservation, noteServed)
 	for turn := 0; turn < maxTurns && needsTurn(reservation, data) && reservation.Await(ctx); turn++ {
-		data = n.readSessionPartitions(k, &resp, data, params, reservation)
+		data = n.readSessionPartitions(k, &resp, data, params, reservation, noteServed)
+	}
+	if req.ReportEnds {
+		resp.Ends = k.movedEnds(served)
 	}
 	if k.MarkResponded(time.Now()); k.id == 0 {
 		k.drop()
@@ -79,7 +89,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 
 // readSessionPartitions adds the partitions that have records to a response, up to its budget.
 // The remaining ones keep their places in the session. data has the batches of the response so far.
-func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.SessionResponse, data [][]byte, params replica.Serving, reservation *fetchbudget.Reservation) [][]byte {
+func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.SessionResponse, data [][]byte, params replica.Serving, reservation *fetchbudget.Reservation, noteServed func(*local.Part)) [][]byte {
 	s := n.newConsumerFetch(params, 1, reservation)
 	defer n.releaseActiveFetch(s)
 	data = append(data, make([][]byte, len(resp.Partitions)-len(data))...)
@@ -96,7 +106,7 @@ func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.Session
 		s.Gather(true)
 		if high, idle := s.Delayed(&at.Served); idle && len(s.Data[0]) == 0 {
 			if reservation.Denied() {
-				k.putBack(at, requested)
+				k.live.pushFront(next) // only the first partition of a response waits for memory
 				break
 			}
 			requested.HighWatermark = high.High // compaction has removed all records in that range
@@ -105,6 +115,7 @@ func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.Session
 		}
 		resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(at.Answer.ID, at))
 		data = append(data, s.Data[0])
+		noteServed(at)
 		if len(s.Data[0]) > 0 {
 			n.workers.counters.addBytesRead(at.Copy.Topic.Name, len(s.Data[0]))
 		}
@@ -112,18 +123,6 @@ func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.Session
 	}
 	k.backlogs.noteResponse(s.Budget <= 0, servedBacklog)
 	return data
-}
-
-// putBack reverts TakeFirst. The partition must be first again, because only the first one of a response waits
-// for memory.
-func (k *consumerSession) putBack(part *local.Part, req replica.FetchPartition) {
-	parts, requests := []local.Part{*part}, []replica.FetchPartition{req}
-	for next, req, ok := k.TakeFirst(); ok; next, req, ok = k.TakeFirst() {
-		parts, requests = append(parts, next), append(requests, req)
-	}
-	for i := range parts {
-		k.Watch(replica.FetchNumber{}, &parts[i], requests[i])
-	}
 }
 
 func (n *Node) sessionPartitionResponse(id partition.ID, part *local.Part) partition.SessionAnswer {

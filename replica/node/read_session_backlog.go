@@ -49,6 +49,7 @@ func (k *consumerSession) add(part *local.Part, request replica.FetchPartition) 
 // remove removes a partition from the session, if it is there.
 func (k *consumerSession) remove(id partition.ID) {
 	k.Forget(id)
+	k.live.remove(id)
 	k.backlogs.lagging.remove(id)
 	k.backlogs.bursts.remove(id)
 }
@@ -75,12 +76,21 @@ func (k *consumerSession) takeNext() (next sessionRead, isBacklog, ok bool) {
 // before it. Measuring a read may cost I/O, so only a saturated session has bursts.
 func (k *consumerSession) takeLive() (next sessionRead, ok bool) {
 	for {
-		next.part, next.request, ok = k.TakeFirst()
+		next, ok = k.takeReady()
 		if !ok || !k.backlogs.saturated || !next.isBurst() {
 			return next, ok
 		}
 		k.backlogs.bursts.push(next)
 	}
+}
+
+// takeReady removes and returns the partition that has been ready the longest.
+func (k *consumerSession) takeReady() (next sessionRead, ok bool) {
+	if !k.live.isEmpty() {
+		return k.live.pop(), true
+	}
+	next.part, next.request, ok = k.TakeFirst()
+	return next, ok
 }
 
 func (r *sessionRead) isBurst() bool {
@@ -112,6 +122,11 @@ func (q *readQueue) push(read sessionRead) {
 		q.elements = make(map[partition.ID]*list.Element)
 	}
 	q.elements[read.request.ID] = q.reads.PushBack(read)
+}
+
+func (q *readQueue) pushFront(read sessionRead) {
+	q.push(read)
+	q.reads.MoveToFront(q.reads.Back())
 }
 
 // pop removes and returns the first read. The queue must not be empty.

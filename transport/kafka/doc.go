@@ -81,8 +81,8 @@
 //     return early, because no leader knows the total.
 //   - A fetch never returns an empty batch, on which some clients stall. If a partition ends with compacted
 //     offsets, a transaction marker advances the client to the end. kafka-go's Reader gets no markers.
-//   - A session does not report a partition just because its log start has moved, so that idle partitions
-//     cost nothing.
+//   - A session reports each new end before the records, even if the partition's own records must wait. It
+//     does not report a partition just because its log start has moved, so that idle partitions cost nothing.
 //   - LastFetchedEpoch is ignored, because the listener would have to search the leader's records for the end
 //     of that epoch. Clients detect truncation with OffsetForLeaderEpoch.
 //
