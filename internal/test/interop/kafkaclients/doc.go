@@ -7,6 +7,10 @@
 //
 //	go test -C internal/test/interop ./kafkaclients -run StreamsBank -bank.kills=50 -timeout 30m
 //
+// A join in Kafka Streams must find every match beside a backlog. That test runs only with its flag:
+//
+//	go test -C internal/test/interop ./kafkaclients -run StreamsJoin -join.orders=20
+//
 // # Running the clients' own test suites
 //
 // These suites run outside this repository, against in-memory brokers that each have a listener on
