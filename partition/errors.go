@@ -107,7 +107,7 @@ var codeText = map[Code]string{
 	GroupNotEmpty: "group is not empty", FencedInstance: "fenced instance id", UnreleasedInstance: "unreleased instance id",
 	OutOfSequence: "the producer's last batch is missing", UnknownProducer: "the log has forgotten the producer",
 	StaleProducer:  "the producer has a newer epoch",
-	WrongPartition: "a topic with KeyHistory stores each record in the partition that its KeyHash gives: use the default partitioner, and for Kafka clients create the topic with Murmur2",
+	WrongPartition: "a topic with KeyHistory stores each record in the partition that its KeyHash gives: use the default partitioner of Samsa's producer",
 	ReplicaDamaged: "the only replica is corrupt: Partition.Info names the damage; restore a backup as \"samsa status\" describes, or else stop its broker and run \"samsa repair\", which drops records",
 
 	FencedProducer:            "another producer has taken over the transactional ID",

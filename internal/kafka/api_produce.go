@@ -281,6 +281,7 @@ func (c *conn) completeWrite(ctx context.Context, w *partitionWrite) {
 	c.listener.failedBatches.record(w.topic.Config.Name, w.req.Partition, batch, errcode.FromSamsaCode(w.result.Code))
 	if w.batch = nil; w.result.Code != partition.OK {
 		c.listener.reportRejection(ctx, w, batch, w.result.Code)
+		c.warnIfKeysRejected(w)
 		return
 	}
 	w.resp.BaseOffset, w.resp.LogStartOffset = int64(w.result.First), int64(w.result.Start)

@@ -2,6 +2,8 @@ package kafka
 
 import (
 	"context"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,4 +64,51 @@ func TestProduceResponseNamesRecordsThatKeyHistoryRejects(t *testing.T) {
 			require.Equal(t, resp.ErrorMessage, resp.ErrorRecords[0].ErrorMessage)
 		}
 	})
+}
+
+func TestRejectedKeysAreLoggedOnceWithTheirRemedy(t *testing.T) {
+	for name, tt := range map[string]struct {
+		topic  samsa.TopicConfig
+		hasKey bool
+		remedy string
+	}{
+		"murmur2":         {samsa.TopicConfig{KeyHistory: true, KeyHash: samsa.Murmur2}, true, "partitioner=murmur2_random"},
+		"xxhash64":        {samsa.TopicConfig{KeyHistory: true}, true, "create the topic with KeyHash Murmur2"},
+		"history, no key": {samsa.TopicConfig{KeyHistory: true}, false, "needs a key"},
+		"compact, no key": {samsa.TopicConfig{Compact: true}, false, partition.MissingKey.Error()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withWireFixture(t, 1, func(t *testing.T, w *wireFixture) {
+				var logged strings.Builder
+				w.connect(Config{Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))}, memoryBudgetBytes)
+				tt.topic.Name, tt.topic.Partitions = "events", 2
+				require.NoError(t, w.Client().CreateTopic(t.Context(), tt.topic))
+				produce := func(key []byte, n partition.PartitionID) kmsg.ProduceResponseTopicPartition {
+					var b log.Builder
+					b.Append(time.Now().UnixMilli(), key, nil, nil)
+					req := produceRequest(-1, int32(n), b.Build())
+					req.Topics[0].Topic = "events"
+					w.send(req)
+					return w.receiveProduce()
+				}
+				key := []byte("ann")
+				home, _ := tt.topic.KeyHash.Partition(key, 2)
+				require.Zero(t, produce(key, home).ErrorCode)
+				require.Empty(t, logged.String())
+
+				if !tt.hasKey {
+					key = nil
+				}
+				for range 3 {
+					resp := produce(key, 1-home)
+					require.Equal(t, errcode.InvalidRecord, resp.ErrorCode)
+					require.Contains(t, *resp.ErrorMessage, tt.remedy)
+					require.NotContains(t, *resp.ErrorMessage, "default partitioner")
+				}
+				require.Equal(t, 1, strings.Count(logged.String(), "\n"))
+				require.Contains(t, logged.String(), "topic=events")
+				require.Contains(t, logged.String(), tt.remedy)
+			})
+		})
+	}
 }

@@ -2,10 +2,12 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -64,5 +66,31 @@ func (c *conn) warnIfKeysMispartitioned(ctx context.Context, t partition.Topic, 
 	if misplaced && c.listener.shouldWarn("partitioner", c.clientID, t.Config.Name) {
 		c.log(slog.LevelWarn, "keys in unexpected partitions; set the client's partitioner as docs/kafka.md says",
 			"topic", t.Config.Name, "hash", t.Config.KeyHash.String())
+	}
+}
+
+// keyErrorMessage words the error of a topic with KeyHistory for a Kafka client, whose default
+// partitioner may have any hash.
+func keyErrorMessage(err error, hash partition.KeyHash) string {
+	const problem = "a topic with KeyHistory needs each key in the partition that its hash gives: "
+	switch {
+	case !errors.Is(err, partition.WrongPartition):
+		return err.Error()
+	case hash == partition.Murmur2:
+		return problem + "set the client's partitioner to murmur2 (librdkafka: partitioner=murmur2_random, " +
+			"sarama: NewMurmur2Partitioner, kafka-go: Murmur2Balancer, Java and franz-go: the default)"
+	}
+	return problem + "create the topic with KeyHash Murmur2, and set the client's partitioner to murmur2"
+}
+
+// warnIfKeysRejected logs why the leader has rejected a batch for a missing or misplaced key, once per
+// client ID, topic and reason. Some clients, such as librdkafka, show only the error code.
+func (c *conn) warnIfKeysRejected(w *partitionWrite) {
+	if w.result.Code != partition.MissingKey || w.resp.ErrorCode != errcode.InvalidRecord {
+		return
+	}
+	topic, reason := w.topic.Config.Name, *w.resp.ErrorMessage
+	if c.listener.shouldWarn("rejected keys", c.clientID, topic, reason) {
+		c.log(slog.LevelWarn, "records rejected for their keys", "topic", topic, "reason", reason)
 	}
 }

@@ -95,7 +95,7 @@ func (l *Listener) listInvalidRecords(ctx context.Context, w *partitionWrite, ba
 		case err != nil:
 			return
 		case keyErr != nil:
-			invalid.ErrorMessage = new(keyErr.Error())
+			invalid.ErrorMessage = new(keyErrorMessage(keyErr, topic.KeyHash))
 			if resp.ErrorCode == errcode.InvalidRecord { // the leader's code does not tell the cause
 				resp.ErrorMessage = invalid.ErrorMessage
 			}
