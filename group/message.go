@@ -124,8 +124,9 @@ type (
 		Disposable bool
 		// Share means that this is a share group, whose members all have the same partitions.
 		Share bool
-		// Unstarted lists the partitions without a commit that are new to the group, and that it will
-		// read: those added to its topics and, while it is stopped, those of its patterns. It is sorted.
+		// Unstarted lists the partitions without a commit that the group will read: those added to its
+		// topics and, while it is stopped, those of its subscriptions that are new or whose topic has
+		// other commits. It is sorted.
 		// Only Service.Describe sets it.
 		Unstarted []partition.ID
 		// StartTime is the earliest HeartbeatRequest.StartTime of the members, or of the last ones.

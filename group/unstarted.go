@@ -27,6 +27,7 @@ func (s *Service) unstartedPartitions(info *Info, dormant intent) (unstarted []p
 		return nil
 	}
 	committed := make(map[partition.ID]bool, len(info.Commits))
+	hasCommits := make(map[partition.UUID]bool)
 	newAfter := make(map[partition.UUID]log.Offset) // a partition that was created later is new to the group
 	for _, c := range info.Commits {
 		if deploy.IsRetired(c.Commit.Metadata) { // another group reads the topic
@@ -34,26 +35,36 @@ func (s *Service) unstartedPartitions(info *Info, dormant intent) (unstarted []p
 			continue
 		}
 		committed[c.ID] = true
+		hasCommits[c.ID.Topic] = true
 		createdAt, _ := s.meta.CreatedAt(c.ID)
 		newAfter[c.ID.Topic] = max(newAfter[c.ID.Topic], createdAt, info.Began)
 	}
+	subscribed := make(map[partition.UUID]bool) // by the last members of a stopped group
 	for _, topic := range s.matchingTopics(directory, dormant.patterns) {
+		subscribed[topic] = true
 		newAfter[topic] = info.Began
 	}
 	for _, named := range dormant.named {
+		id, _, ok := s.meta.Topic(named.name)
+		if !ok {
+			continue
+		}
+		subscribed[id] = true
 		// If the group had started the topic and has no commit there, its offsets were deleted.
-		if id, _, ok := s.meta.Topic(named.name); ok && id != named.started {
+		if id != named.started {
 			newAfter[id] = info.Began
 		}
 	}
 	for topic, after := range newAfter {
 		t, _ := directory.TopicByID(topic)
+		readsAll := subscribed[topic] && hasCommits[topic] // also a partition whose commit was deleted
 		for n := range partition.PartitionID(len(t.Partitions)) {
 			id := partition.ID{Topic: topic, Partition: n}
 			if committed[id] {
 				continue
 			}
-			if createdAt, _ := s.meta.CreatedAt(id); createdAt > after && s.isAssignable(topic) {
+			createdAt, _ := s.meta.CreatedAt(id)
+			if (readsAll || createdAt > after) && s.isAssignable(topic) {
 				unstarted = append(unstarted, id)
 			}
 		}

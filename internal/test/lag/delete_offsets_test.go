@@ -109,3 +109,29 @@ func TestPatternProtectsOffsetsOfTopicThatItSkips(t *testing.T) {
 		require.NoError(f, f.group.Commit(f.Context(), deletion(skipped)))
 	})
 }
+
+func TestStoppedGroupHasLagInPartitionWhoseOffsetWasDeleted(t *testing.T) {
+	for _, subscription := range []string{"orders", "order*"} {
+		t.Run(subscription, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.create("orders", 3)
+				f.create("rides", 2)
+				f.fill("orders")
+				f.fill("rides")
+				f.consume(samsa.StartEarliest, "rides")()
+				f.consume(samsa.StartEarliest, subscription)()
+
+				require.NoError(f, f.group.Commit(f.Context(), deletion("orders"), deletion("rides")))
+				f.requireLag(map[string]int{"orders": 1, "rides": 0}) // the group no longer subscribes to rides
+				f.fill("orders")
+				require.NoError(f, f.cluster.Kill(1))
+				require.NoError(f, f.cluster.Restart(f.Context(), 1))
+				time.Sleep(10 * time.Second)
+				f.requireLag(map[string]int{"orders": 4, "rides": 0})
+
+				f.consume(samsa.StartEarliest, subscription)()
+				f.requireLag(map[string]int{"orders": 0, "rides": 0})
+			})
+		})
+	}
+}
