@@ -6,15 +6,25 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// A groupDescription is the response to a describe request, with the facts that [group.Info] lacks.
+type groupDescription struct {
+	group.DescribeResponse
+	patterns     []string // the members' regular expressions, which match whole names
+	topicsHidden bool     // a member's subscription is unknown, as during a classic rebalance
+	hadConsumers bool     // consumers have joined the group, instead of assigning themselves partitions
+}
+
 // describeGroup returns the members and committed offsets of a group. Kafka may report a group that
 // only has committed offsets as unknown, so the offsets are fetched in that case too.
 func (l *clusterConn) describeGroup(ctx context.Context, r group.DescribeRequest) (group.DescribeResponse, error) {
-	result, err := l.describeMembers(ctx, r.Group)
+	described, err := l.describeMembers(ctx, r.Group)
+	result := described.DescribeResponse
 	if err != nil || isErrorExcept(result.Code, partition.UnknownGroup) {
 		return result, err
 	}
@@ -29,12 +39,39 @@ func (l *clusterConn) describeGroup(ctx context.Context, r group.DescribeRequest
 	}
 	result.Code, result.Info.Group, result.Info.Commits = partition.OK, r.Group, commits.Partitions
 	slices.SortFunc(result.Info.Members, func(x, y group.MemberInfo) int { return strings.Compare(x.ID, y.ID) })
+	if described.hadConsumers && len(result.Info.Members) == 0 {
+		result.Info.Unstarted = l.unstartedPartitions(commits.Partitions)
+	}
 	return result, nil
+}
+
+// unstartedPartitions returns [group.Info.Unstarted] for a stopped group. Kafka forgets its
+// subscriptions, so it is assumed to read all of each topic in which it has a commit.
+func (l *clusterConn) unstartedPartitions(commits []offsets.FetchAnswer) (unstarted []partition.ID) {
+	committed := make(map[partition.ID]bool, len(commits))
+	topics := make(map[partition.UUID]bool)
+	for _, c := range commits {
+		committed[c.ID] = true
+		if !deploy.IsRetired(c.Commit.Metadata) { // otherwise another group reads the topic
+			topics[c.ID.Topic] = true
+		}
+	}
+	for topic := range topics {
+		t, _ := l.metadata.topicByID(topic)
+		for n := range partition.PartitionID(len(t.Partitions)) {
+			id := partition.ID{Topic: topic, Partition: n}
+			if !committed[id] {
+				unstarted = append(unstarted, id)
+			}
+		}
+	}
+	slices.SortFunc(unstarted, offsets.CompareID)
+	return unstarted
 }
 
 // describeMembers describes a group without its offsets. Each group protocol has its own request, to
 // which the groups of the other protocol are unknown.
-func (l *clusterConn) describeMembers(ctx context.Context, name string) (group.DescribeResponse, error) {
+func (l *clusterConn) describeMembers(ctx context.Context, name string) (groupDescription, error) {
 	result, err := l.describeConsumerGroup(ctx, name)
 	if err == nil && result.Code == partition.UnknownGroup {
 		return l.describeClassicGroup(ctx, name)
@@ -49,22 +86,28 @@ var groupStatuses = map[string]group.Status{
 	"PreparingRebalance": group.Assigning, "CompletingRebalance": group.Reconciling,
 }
 
-func (l *clusterConn) describeConsumerGroup(ctx context.Context, name string) (group.DescribeResponse, error) {
+func (l *clusterConn) describeConsumerGroup(ctx context.Context, name string) (groupDescription, error) {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{name}
 	resp, err := req.RequestWith(ctx, l.client)
 	if err != nil {
-		return group.DescribeResponse{}, err
+		return groupDescription{}, err
 	}
 	if len(resp.Groups) != 1 {
-		return group.DescribeResponse{}, errMismatchedResponse
+		return groupDescription{}, errMismatchedResponse
 	}
 	g := &resp.Groups[0]
 	info := group.Info{Status: groupStatuses[g.State], Epoch: group.GroupEpoch(g.Epoch), AssignmentEpoch: group.GroupEpoch(g.AssignmentEpoch), Assignor: g.AssignorName}
+	described := groupDescription{hadConsumers: g.Epoch > 0}
 	for i := range g.Members {
-		info.Members = append(info.Members, convertMember(&g.Members[i], info.AssignmentEpoch))
+		m := &g.Members[i]
+		info.Members = append(info.Members, convertMember(m, info.AssignmentEpoch))
+		if pattern := stringOrEmpty(m.SubscribedTopicRegex); pattern != "" {
+			described.patterns = append(described.patterns, pattern)
+		}
 	}
-	return group.DescribeResponse{Code: toSamsaErrorCode(g.ErrorCode), Info: info}, nil
+	described.DescribeResponse = group.DescribeResponse{Code: toSamsaErrorCode(g.ErrorCode), Info: info}
+	return described, nil
 }
 
 // convertMember converts the description of a member. Kafka does not report the member's
@@ -93,39 +136,44 @@ func convertMember(m *kmsg.ConsumerGroupDescribeResponseGroupMember, epoch group
 	return info
 }
 
-func (l *clusterConn) describeClassicGroup(ctx context.Context, name string) (group.DescribeResponse, error) {
+func (l *clusterConn) describeClassicGroup(ctx context.Context, name string) (groupDescription, error) {
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = []string{name}
 	resp, err := req.RequestWith(ctx, l.client)
 	if err != nil {
-		return group.DescribeResponse{}, err
+		return groupDescription{}, err
 	}
 	if len(resp.Groups) != 1 {
-		return group.DescribeResponse{}, errMismatchedResponse
+		return groupDescription{}, errMismatchedResponse
 	}
 	g := &resp.Groups[0]
 	info := group.Info{Status: groupStatuses[g.State], Assignor: g.Protocol}
+	isConsumer := g.ProtocolType == "consumer" // other types, such as Connect's, have their own formats
+	described := groupDescription{hadConsumers: isConsumer}
 	for _, m := range g.Members {
 		member := group.MemberInfo{ID: m.MemberID, Instance: stringOrEmpty(m.InstanceID), Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/")}
-		if g.ProtocolType == "consumer" { // other types, such as Connect's, have their own formats
-			member.Topics = classicSubscription(m.ProtocolMetadata)
+		topicsKnown := false
+		if isConsumer {
+			member.Topics, topicsKnown = classicSubscription(m.ProtocolMetadata)
 			if member.Assigned, err = l.classicAssignment(ctx, m.MemberAssignment); err != nil {
-				return group.DescribeResponse{}, err
+				return groupDescription{}, err
 			}
 			member.Target = member.Assigned
 		}
+		described.topicsHidden = described.topicsHidden || !topicsKnown
 		info.Members = append(info.Members, member)
 	}
-	return group.DescribeResponse{Code: toSamsaErrorCode(g.ErrorCode), Info: info}, nil
+	described.DescribeResponse = group.DescribeResponse{Code: toSamsaErrorCode(g.ErrorCode), Info: info}
+	return described, nil
 }
 
 // classicSubscription returns the topics in a member's metadata, which is empty during a rebalance.
-func classicSubscription(encoded []byte) []string {
+func classicSubscription(encoded []byte) (topics []string, ok bool) {
 	var metadata kmsg.ConsumerMemberMetadata
 	if metadata.ReadFrom(encoded) != nil {
-		return nil
+		return nil, false
 	}
-	return metadata.Topics
+	return metadata.Topics, true
 }
 
 // classicAssignment returns the partitions in a member's assignment, which is empty during a

@@ -73,5 +73,6 @@
 //   - [samsa.TransactionInfo] lacks Client and Groups. [samsa.Client.AbortTransaction] needs the Write
 //     permission for the transactional ID.
 //   - A group's lag counts trailing markers and aborted records if the client may not read the topic,
-//     or if there are more than 10,000 of them.
+//     or if there are more than 10,000 of them. Kafka forgets the subscriptions of a stopped group, so
+//     that has lag in all partitions of the topics in which it has a commit, and in no other topic.
 package remote

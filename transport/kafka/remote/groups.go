@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/samsalog/samsa/group"
@@ -66,7 +67,7 @@ func (l *clusterConn) commitOrDeleteOffsets(ctx context.Context, r offsets.Commi
 		if err != nil || isErrorExcept(described.Code, partition.UnknownGroup) {
 			return offsets.CommitResponse{Code: described.Code}, err
 		}
-		if len(described.Info.Members) > 0 && (r.Mode != offsets.DeleteIfUnused || l.subscribesToAny(described.Info.Members, r.Partitions)) {
+		if len(described.Info.Members) > 0 && (r.Mode != offsets.DeleteIfUnused || l.subscribesToAny(described, r.Partitions)) {
 			return offsets.CommitResponse{Code: partition.GroupNotEmpty}, nil
 		}
 	}
@@ -99,13 +100,20 @@ func (l *clusterConn) commitOrDeleteOffsets(ctx context.Context, r offsets.Commi
 }
 
 // subscribesToAny reports whether a member may subscribe to the topic of one of the commits. Kafka
-// would delete the other offsets nonetheless. A member's topics are unknown during a classic rebalance.
-func (l *clusterConn) subscribesToAny(members []group.MemberInfo, commits []offsets.PartitionCommit) bool {
-	used := make(map[partition.UUID]bool)
-	for _, m := range members {
-		if len(m.Topics) == 0 && len(m.Target) == 0 {
+// would delete the other offsets nonetheless.
+func (l *clusterConn) subscribesToAny(g groupDescription, commits []offsets.PartitionCommit) bool {
+	if g.topicsHidden {
+		return true
+	}
+	for _, pattern := range slices.Compact(slices.Sorted(slices.Values(g.patterns))) {
+		expression, err := regexp.Compile("^(?:" + pattern + ")$")
+		matches := func(p offsets.PartitionCommit) bool { return expression.MatchString(l.metadata.topicName(p.ID.Topic)) }
+		if err != nil || slices.ContainsFunc(commits, matches) {
 			return true
 		}
+	}
+	used := make(map[partition.UUID]bool)
+	for _, m := range g.Info.Members {
 		for _, name := range m.Topics {
 			t, _ := l.metadata.topicByName(name)
 			used[t.ID] = true

@@ -32,6 +32,7 @@ func TestClientSuitePassesOnKafka(t *testing.T) {
 		require.True(t, info.Members[0].Away)
 	})
 	t.Run("classic group", func(t *testing.T) { testClassicGroup(ctx, t, addrs, dial(ctx, t, addrs)) })
+	t.Run("deleted offset", func(t *testing.T) { testLagAfterDeletedOffset(ctx, t, addrs, dial(ctx, t, addrs)) })
 	t.Run("timestamps", func(t *testing.T) { testTimestampSettings(ctx, t, dial(ctx, t, addrs)) })
 	t.Run("replaced config", func(t *testing.T) { testReplaceTopicConfig(ctx, t, dial(ctx, t, addrs)) })
 	t.Run("every method", func(t *testing.T) { testEveryMethod(ctx, t, dial(ctx, t, addrs)) })
