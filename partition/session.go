@@ -48,7 +48,8 @@ type (
 
 		// Ends has the offsets, taken after the last read, of the partitions with records that the
 		// response omits: those that it postpones, which stay in the session, and those in Partitions
-		// that have grown meanwhile. Only ID, HighWatermark, Undecided and Start are set.
+		// that have grown meanwhile. It does not repeat unchanged offsets. Only ID, HighWatermark,
+		// Undecided and Start are set.
 		Ends []SessionAnswer
 	}
 	// SessionAnswer is the result for one partition of a fetch session.

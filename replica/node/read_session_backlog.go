@@ -31,6 +31,8 @@ type sessionBacklogs struct {
 type sessionRead struct {
 	part    local.Part
 	request replica.FetchPartition
+
+	endReported bool // a response has had the offsets in part among its Ends
 }
 
 // add adds a validated partition to the session.
@@ -43,7 +45,7 @@ func (k *consumerSession) add(part *local.Part, request replica.FetchPartition) 
 		k.Watch(replica.FetchNumber{}, part, request) // wakes the session at once if records are available
 		return
 	}
-	k.backlogs.lagging.push(sessionRead{*part, request})
+	k.backlogs.lagging.push(sessionRead{part: *part, request: request})
 }
 
 // remove removes a partition from the session, if it is there.
@@ -111,7 +113,7 @@ func (b *sessionBacklogs) noteResponse(full, servedBacklog bool) {
 
 // A readQueue is a FIFO queue with at most one read per partition. The zero value is an empty queue.
 type readQueue struct {
-	reads    list.List // of sessionRead
+	reads    list.List // of *sessionRead
 	elements map[partition.ID]*list.Element
 }
 
@@ -121,7 +123,7 @@ func (q *readQueue) push(read sessionRead) {
 	if q.elements == nil {
 		q.elements = make(map[partition.ID]*list.Element)
 	}
-	q.elements[read.request.ID] = q.reads.PushBack(read)
+	q.elements[read.request.ID] = q.reads.PushBack(&read)
 }
 
 func (q *readQueue) pushFront(read sessionRead) {
@@ -131,7 +133,7 @@ func (q *readQueue) pushFront(read sessionRead) {
 
 // pop removes and returns the first read. The queue must not be empty.
 func (q *readQueue) pop() sessionRead {
-	read := q.reads.Front().Value.(sessionRead)
+	read := *q.reads.Front().Value.(*sessionRead)
 	q.remove(read.request.ID)
 	return read
 }

@@ -9,27 +9,49 @@ import (
 // movedEnds returns [partition.SessionResponse.Ends]. served has the partitions of the response. The
 // cost does not depend on the number of idle partitions.
 func (k *consumerSession) movedEnds(served []local.Part) (ends []partition.SessionAnswer) {
-	// add appends the current offsets of a partition, unless the response has the same.
-	add := func(part local.Part, inResponse bool) {
-		if part.Answer.Code != partition.OK || part.Copy.Role() != part.Role {
-			return // a read reports the error
+	for i := range served {
+		if !isReadable(&served[i]) {
+			continue
 		}
-		now := replica.ServeRead(&partition.ReadPartition{}, part.Copy.View(part.Role), part.Role.Begin)
-		offsets := partition.ReadAnswer{HighWatermark: now.Answer.HighWatermark, Undecided: now.Undecided, Start: now.Answer.Start}
-		if !inResponse || offsets.HighWatermark != part.Answer.HighWatermark || offsets.Undecided != part.Undecided {
-			ends = append(ends, partition.SessionAnswer{ID: part.Answer.ID, ReadAnswer: offsets})
+		moved := refreshOffsets(&served[i])
+		if moved {
+			ends = append(ends, endOf(&served[i]))
 		}
-	}
-	for _, part := range served {
-		add(part, true)
 	}
 	k.queueReady()
 	for _, queue := range []*readQueue{&k.live, &k.backlogs.bursts, &k.backlogs.lagging} {
 		for e := queue.reads.Front(); e != nil; e = e.Next() {
-			add(e.Value.(sessionRead).part, false)
+			read := e.Value.(*sessionRead)
+			if !isReadable(&read.part) {
+				continue // its read reports the error
+			}
+			moved := refreshOffsets(&read.part)
+			if moved || !read.endReported {
+				read.endReported = true
+				ends = append(ends, endOf(&read.part))
+			}
 		}
 	}
 	return ends
+}
+
+func isReadable(part *local.Part) bool {
+	return part.Answer.Code == partition.OK && part.Copy.Role() == part.Role
+}
+
+// refreshOffsets updates the offsets in the result of part, and reports whether its end has moved.
+func refreshOffsets(part *local.Part) (moved bool) {
+	now := replica.ServeRead(&partition.ReadPartition{}, part.Copy.View(part.Role), part.Role.Begin)
+	moved = now.Answer.HighWatermark != part.Answer.HighWatermark || now.Undecided != part.Undecided
+	part.Answer.HighWatermark = now.Answer.HighWatermark
+	part.Answer.Start = now.Answer.Start
+	part.Undecided = now.Undecided
+	return moved
+}
+
+func endOf(part *local.Part) partition.SessionAnswer {
+	offsets := partition.ReadAnswer{HighWatermark: part.Answer.HighWatermark, Undecided: part.Undecided, Start: part.Answer.Start}
+	return partition.SessionAnswer{ID: part.Answer.ID, ReadAnswer: offsets}
 }
 
 // queueReady moves the ready partitions to the live queue, where they can be listed.
@@ -39,6 +61,6 @@ func (k *consumerSession) queueReady() {
 		if !ok {
 			return
 		}
-		k.live.push(sessionRead{part, request})
+		k.live.push(sessionRead{part: part, request: request})
 	}
 }

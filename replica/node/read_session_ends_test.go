@@ -39,10 +39,11 @@ func TestReadSessionReportsEndsOfPostponedPartitions(t *testing.T) {
 		require.Equal(t, []int{7}, partitionsInResponse(res))
 		require.Equal(t, map[int]log.Offset{3: 300, 4: 301, 5: 1, 6: 1, 8: 1}, endsByPartition(res.resp.Ends))
 
-		res = fetch(nthPartition(topic, 3), nthPartition(topic, 4), nthPartition(topic, 8))
+		require.Equal(t, partition.OK, r.n.Produce(t.Context(), acksAllRequest(nthPartition(topic, 5)), newBatch(2, 10)).Code)
+		res = fetch(nthPartition(topic, 3), nthPartition(topic, 4))
 		require.Equal(t, []int{6}, partitionsInResponse(res), "postponed partitions keep their order")
-		require.Equal(t, map[int]log.Offset{5: 1}, endsByPartition(res.resp.Ends))
-		require.Equal(t, []int{5}, partitionsInResponse(fetch()))
+		require.Equal(t, map[int]log.Offset{5: 3}, endsByPartition(res.resp.Ends), "the end of 8 has not moved again")
+		require.Equal(t, []int{8}, partitionsInResponse(fetch(nthPartition(topic, 5))))
 	})
 }
 
