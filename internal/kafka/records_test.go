@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,9 +31,9 @@ func withRecordsFixture(t *testing.T, topic samsa.TopicConfig, run func(context.
 		topic.Name = "a"
 		require.NoError(t, brokers.Client().CreateTopic(t.Context(), topic))
 		l := &Listener{
-			cfg: Config{Client: brokers.Client()}, router: unexported.Router(brokers.Client()),
+			cfg: Config{Client: brokers.Client(), Logger: slog.New(slog.DiscardHandler)}, router: unexported.Router(brokers.Client()),
 			memory: newMemoryBudget(memoryBudgetBytes), decompressionBudget: log.NewMemory(0),
-			fetchSessions: fetchSessionCache{maxPartitions: maxFetchSessionPartitions},
+			fetchSessions: fetchSessionCache{maxPartitions: maxFetchSessionPartitions}, loggedWarnings: make(map[string]bool),
 		}
 		run(t.Context(), t, recordsFixture{&conn{listener: l}, brokers, t})
 	})
