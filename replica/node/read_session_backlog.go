@@ -31,6 +31,8 @@ type sessionBacklogs struct {
 type sessionRead struct {
 	part    local.Part
 	request replica.FetchPartition
+
+	endReported bool // a response has had the offsets in part among its Ends
 }
 
 // add adds a validated partition to the session.
@@ -43,12 +45,13 @@ func (k *consumerSession) add(part *local.Part, request replica.FetchPartition) 
 		k.Watch(replica.FetchNumber{}, part, request) // wakes the session at once if records are available
 		return
 	}
-	k.backlogs.lagging.push(sessionRead{*part, request})
+	k.backlogs.lagging.push(sessionRead{part: *part, request: request})
 }
 
 // remove removes a partition from the session, if it is there.
 func (k *consumerSession) remove(id partition.ID) {
 	k.Forget(id)
+	k.live.remove(id)
 	k.backlogs.lagging.remove(id)
 	k.backlogs.bursts.remove(id)
 }
@@ -75,12 +78,21 @@ func (k *consumerSession) takeNext() (next sessionRead, isBacklog, ok bool) {
 // before it. Measuring a read may cost I/O, so only a saturated session has bursts.
 func (k *consumerSession) takeLive() (next sessionRead, ok bool) {
 	for {
-		next.part, next.request, ok = k.TakeFirst()
+		next, ok = k.takeReady()
 		if !ok || !k.backlogs.saturated || !next.isBurst() {
 			return next, ok
 		}
 		k.backlogs.bursts.push(next)
 	}
+}
+
+// takeReady removes and returns the partition that has been ready the longest.
+func (k *consumerSession) takeReady() (next sessionRead, ok bool) {
+	if !k.live.isEmpty() {
+		return k.live.pop(), true
+	}
+	next.part, next.request, ok = k.TakeFirst()
+	return next, ok
 }
 
 func (r *sessionRead) isBurst() bool {
@@ -101,7 +113,7 @@ func (b *sessionBacklogs) noteResponse(full, servedBacklog bool) {
 
 // A readQueue is a FIFO queue with at most one read per partition. The zero value is an empty queue.
 type readQueue struct {
-	reads    list.List // of sessionRead
+	reads    list.List // of *sessionRead
 	elements map[partition.ID]*list.Element
 }
 
@@ -111,12 +123,17 @@ func (q *readQueue) push(read sessionRead) {
 	if q.elements == nil {
 		q.elements = make(map[partition.ID]*list.Element)
 	}
-	q.elements[read.request.ID] = q.reads.PushBack(read)
+	q.elements[read.request.ID] = q.reads.PushBack(&read)
+}
+
+func (q *readQueue) pushFront(read sessionRead) {
+	q.push(read)
+	q.reads.MoveToFront(q.reads.Back())
 }
 
 // pop removes and returns the first read. The queue must not be empty.
 func (q *readQueue) pop() sessionRead {
-	read := q.reads.Front().Value.(sessionRead)
+	read := *q.reads.Front().Value.(*sessionRead)
 	q.remove(read.request.ID)
 	return read
 }
