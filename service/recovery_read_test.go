@@ -21,6 +21,7 @@ import (
 	"github.com/samsalog/samsa/service/backup/storetest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
+	"github.com/samsalog/samsa/service/jobs"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -116,6 +117,10 @@ func callsThatFailWithRecovery(ctx context.Context, a *App) map[string]clientCal
 				return nil, err
 			}
 			return nil, nil
+		}},
+		"jobs.Count": {nil, func() (any, error) {
+			_, err := jobs.Count(ctx, client, "readers")
+			return nil, err
 		}},
 		"Groups": {true, func() (any, error) {
 			names, err := client.Groups(ctx)

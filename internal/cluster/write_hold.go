@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
 )
 
@@ -51,12 +52,12 @@ func (r *Router) AwaitRecovery(ctx context.Context) error {
 	return r.awaitWriteHolds(ctx)
 }
 
-// AwaitRestored is [Router.AwaitRecovery] for the application's calls that add no data. After a failed
-// recovery, those may still use what the cluster has. So it returns that failure only if one of the
-// topics is missing, which the failure may explain.
+// AwaitRestored is [Router.AwaitRecovery] for the application's calls that add no data. They may still
+// use what the cluster has after a recovery has failed, though not after it was interrupted. So it
+// returns a failure only if one of the topics is missing, which the failure may explain.
 func (r *Router) AwaitRestored(ctx context.Context, topics ...string) error {
 	err := r.AwaitRecovery(ctx)
-	if err == nil || ctx.Err() != nil {
+	if err == nil || ctx.Err() != nil || errors.Is(err, ErrClosed) {
 		return err
 	}
 	for _, name := range topics {

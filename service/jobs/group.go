@@ -96,6 +96,9 @@ func (g *groupView) fetchInfo(ctx context.Context) (info group.Info, err error) 
 	if err := cluster.ValidateGroupName(g.name); err != nil {
 		return info, err
 	}
+	if err := g.router.AwaitRestored(ctx); err != nil {
+		return info, err
+	}
 	syncCtx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	g.tolerate(g.router.Sync(syncCtx))
