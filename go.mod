@@ -28,6 +28,7 @@ ignore (
 	./internal/test/costs
 	./internal/test/crashsweep
 	./internal/test/fulldisk
+	./internal/test/idioms
 	./internal/test/manual
 	./internal/test/mutants
 	./internal/test/platform

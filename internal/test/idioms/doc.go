@@ -1,0 +1,17 @@
+// Package idioms runs small programs of the kinds that users of other logs and queues write, and
+// compares them with the releases. A program must get its right result, and none of its figures may
+// exceed 1.5 times that of the best release, unless testdata/exceptions.txt says why.
+//
+//	duration  virtual time from the program's start to its end
+//	latency   the longest wait of a record or request; for a backlog, the longest pause between records
+//	bytes     of all requests and responses of the program and the brokers
+//	requests  their number
+//	heap      the peak growth of the live heap without the brokers' files, if the program holds a backlog
+//
+// The program's client is dialled. Links carry 1 Gbit/s with round trips of 1 ms, and an fsync takes
+// 1 ms. Computing takes no virtual time, so the figures say nothing about CPU time.
+//
+// .ci/idioms builds these files against a release, so they may import only public packages. A program
+// that needs a newer API than that of 0.7.0 sets since, and its file has a constraint such as
+// "!before_0.8.0". After a change to a program or its conditions, record every release again.
+package idioms

@@ -1,0 +1,134 @@
+package idioms
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// A ledger records what a program has done with each record. It is safe for concurrent use.
+type ledger struct {
+	untilDone context.Context // canceled when no record is left
+	complete  context.CancelFunc
+
+	mu         sync.Mutex
+	entries    []entry // by ID
+	left       int
+	lastOffset map[samsa.TopicPartition]samsa.Offset
+	disorder   error
+	lastFinish time.Time
+	worst      time.Duration
+}
+
+type entry struct {
+	arrivedAt   time.Time // zero in a backlog
+	attempts    int
+	finishes    int
+	isDiscarded bool // it must not take effect
+	isInDoubt   bool // it may or may not
+}
+
+func newLedger(ctx context.Context, records int) *ledger {
+	l := &ledger{entries: make([]entry, records), left: records, lastOffset: make(map[samsa.TopicPartition]samsa.Offset)}
+	l.untilDone, l.complete = context.WithCancel(ctx)
+	return l
+}
+
+func (l *ledger) arrive(id int, at time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.entries[id].arrivedAt = at
+}
+
+func (l *ledger) countAttempt(id int) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.entries[id].attempts++
+	return l.entries[id].attempts
+}
+
+// finish records that the program is done with a record that it has read.
+func (l *ledger) finish(rec samsa.Record) {
+	l.finishID(idOf(rec))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := partitionOf(rec)
+	if last, ok := l.lastOffset[p]; ok && rec.Offset <= last {
+		l.disorder = fmt.Errorf("%v: offset %d was finished after %d", p, rec.Offset, last)
+	}
+	l.lastOffset[p] = rec.Offset
+}
+
+func (l *ledger) finishID(id int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := &l.entries[id]
+	since := e.arrivedAt
+	if since.IsZero() {
+		since = l.lastFinish
+	}
+	l.lastFinish = time.Now()
+	l.worst = max(l.worst, time.Since(since))
+	e.finishes++
+	if e.finishes == 1 {
+		l.countDone()
+	}
+}
+
+// discard records that a record will never be finished, for a reason that the program accepts.
+func (l *ledger) discard(id int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.entries[id].isDiscarded = true
+	l.countDone()
+}
+
+// report records the result of a send that the program does not repeat.
+func (l *ledger) report(id int, err error) {
+	switch {
+	case err == nil:
+		l.finishID(id)
+	case errors.Is(err, samsa.ErrOutcomeUnknown):
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.entries[id].isInDoubt = true
+		l.countDone()
+	default:
+		l.discard(id)
+	}
+}
+
+// countDone requires mu.
+func (l *ledger) countDone() {
+	l.left--
+	if l.left == 0 {
+		l.complete()
+	}
+}
+
+// observeWait records a latency that belongs to no record.
+func (l *ledger) observeWait(since time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.worst = max(l.worst, time.Since(since))
+}
+
+func (l *ledger) worstWait() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.worst
+}
+
+func (l *ledger) isComplete() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.left == 0
+}
+
+func partitionOf(rec samsa.Record) samsa.TopicPartition {
+	return samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
+}
