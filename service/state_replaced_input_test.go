@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -34,6 +35,7 @@ type stockSite struct {
 	app       *appFixture // the latest one
 	stopApp   func() error
 	early     backup.Store // has the move of 5, but not that of 70
+	failure   error        // of each call
 }
 
 // withStockSites runs a test for a handler and for a process, which have not started yet.
@@ -62,7 +64,7 @@ func (s *stockSite) start() {
 	moves := JSON[int](s.input.Name, nil).With(s.input)
 	add := func(_ context.Context, n int, level *int) error {
 		*level += n
-		return nil
+		return s.failure
 	}
 	if s.isProcess {
 		On(NewProcess(s.app.App, "sum", stockLevels), moves, nil, add)
@@ -198,20 +200,74 @@ func (s *stockSite) rebuild() {
 		s.start()
 		return
 	}
-	names := s.steps(`drop the dead letters of group '(\S+)', delete the topics '(\S+)' and '(\S+)', ` +
-		`reset the group to the start, and then delete topic '(\S+)';`)
-	for letter, err := range handle.Letters(s.Context(), s.client, names[0]) {
+	names := s.steps(`reset group '(\S+)' to the start of '(\S+)', and delete topic '(\S+)';`)
+	s.stopAndDeleteStaleTopics()
+	require.NoError(s, s.client.Group(names[0]).Reset(s.Context(), samsa.StartEarliest, names[1]))
+	s.deleteTopics(names[2])
+	s.start()
+}
+
+// restoreBoth follows the other remedy of a handler.
+func (s *stockSite) restoreBoth(store backup.Store) {
+	names := s.steps(`delete the topics '(\S+)' and '(\S+)', and restore '(\S+)' and '(\S+)' together with new IDs`)
+	s.stopAndDeleteStaleTopics()
+	s.deleteTopics(names[:2]...)
+	s.restore(store, names[2:]...)
+	require.Zero(s, s.pause())
+	s.start()
+}
+
+func (s *stockSite) stopAndDeleteStaleTopics() {
+	names := strings.Fields(s.steps(`stop the service, and delete those of these topics that exist: ([^;]+);`)[0])
+	s.stop()
+	existing := s.client.Topics()
+	s.deleteTopics(slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(existing, name) })...)
+}
+
+func (s *stockSite) sendBackAll() {
+	for letter, err := range handle.Letters(s.Context(), s.client, "sum") {
 		require.NoError(s, err)
-		require.NoError(s, handle.Drop(s.Context(), s.client, names[0], letter))
+		require.NoError(s, handle.SendBack(s.Context(), s.client, "sum", letter))
 	}
-	for _, name := range names[1:3] { // the handlers are running, and an operator is slow
-		s.deleteTopics(name)
-		time.Sleep(time.Minute)
+	time.Sleep(time.Hour)
+}
+
+// A copy of a failed move may be a dead letter, requeued or waiting, at the backup's point or later.
+func TestRemediesCountExactlyTheMovesOfTheInput(t *testing.T) {
+	for name, failure := range map[string]error{
+		"dead":    handle.Permanent(errors.New("bug")),
+		"waiting": handle.Later(30*time.Minute, errors.New("outage")),
+	} {
+		for _, remedy := range []string{"rebuild", "restore both"} {
+			t.Run(name+"/"+remedy, func(t *testing.T) {
+				withStockSite(t, false, func(s *stockSite) {
+					s.start()
+					s.move("300")
+					s.stop()
+					s.failure = failure
+					s.start()
+					s.move("5")
+					s.early = s.backUp()
+					s.move("70")
+					s.stop()
+					s.failure = nil
+					s.recreateInput()
+					s.start()
+					s.requirePaused(300)
+					if remedy == "rebuild" {
+						s.sendBackAll()
+						s.rebuild()
+						s.sendBackAll()
+						s.requireRunning(1)
+						return
+					}
+					s.restoreBoth(s.early)
+					s.sendBackAll()
+					s.requireRunning(305)
+				})
+			})
+		}
 	}
-	require.NoError(s, s.client.Group(names[0]).Reset(s.Context(), samsa.StartEarliest, "moves"))
-	time.Sleep(time.Minute)
-	s.deleteTopics(names[3])
-	time.Sleep(time.Minute)
 }
 
 func TestStatePausesAfterInputIsReplacedUntilRebuilt(t *testing.T) {
@@ -269,12 +325,7 @@ func TestStateContinuesAfterRestoreOfBoth(t *testing.T) {
 		s.count75()
 		s.restoreInput()
 		s.requirePaused(75)
-		names := s.steps(`stop the service, delete the topics '(\S+)', '(\S+)' and '(\S+)', and restore the first two together with new IDs`)
-		s.stop()
-		s.deleteTopics(names...)
-		s.restore(s.early, names[:2]...)
-		require.Zero(s, s.pause())
-		s.start()
+		s.restoreBoth(s.early)
 		s.move("10")
 		s.requireRunning(15)
 	})

@@ -61,7 +61,7 @@ func (l *stateLayout) homeOf(tp samsa.TopicPartition) (home samsa.TopicPartition
 func (l *stateLayout) warnOfMixedInputs(logger *slog.Logger) {
 	for _, input := range l.MixedInputs {
 		logger.Warn("state has continued on a replaced input; its values may count events that are gone",
-			"group", l.Group, "state", l.State, "topic", input, "remedy", "stop the handlers, and "+l.RebuildRemedy())
+			"group", l.Group, "state", l.State, "topic", input, "remedy", l.RebuildRemedy())
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
@@ -121,16 +122,19 @@ func (b *Binding) inputReplacedError(input string) error {
 		ErrInputReplaced, input, b.State, b.RebuildRemedy())
 }
 
-// RebuildRemedy returns the steps that give exact values after an input was replaced. They include the
-// forward topic, which may have more partitions than an input with KeyHistory can get.
+// RebuildRemedy returns the steps that give exact values after an input was replaced. They delete every
+// topic that may hold a copy of a former event. A restore then brings back those of its point.
 func (n Names) RebuildRemedy() string {
 	const point = "a restore needs a backup point from before the replacement"
 	if isProcess(n) {
 		return deploy.StartOver(n.descriptor()) + "; " + point
 	}
-	forward, owner := topics.ForwardTopic(n.Group, n.Input), topics.StateOwnerTopic(n.State)
-	return fmt.Sprintf("rebuild the state, which repeats the output: drop the dead letters of group %q, delete the topics %q and %q, "+
-		"reset the group to the start, and then delete topic %q; or restore both: stop the service, delete the topics %q, %[3]q and %[4]q, "+
-		"and restore the first two together with new IDs; %[6]s",
-		n.Group, forward, n.State, owner, n.Input, point)
+	stale := []string{
+		n.State, topics.DeadLetterTopic(n.Group), topics.RequeueTopic(n.Group),
+		topics.ForwardTopic(n.Group, n.Input), topics.WaitTopic(n.Group, n.Input),
+	}
+	return fmt.Sprintf("stop the service, and delete those of these topics that exist: %s; "+
+		"then rebuild the state, which repeats the output: reset group %q to the start of %q, and delete topic %q; "+
+		"or restore both: delete the topics %[3]q and %[4]q, and restore %[3]q and %[5]q together with new IDs; %[6]s",
+		strings.Join(stale, " "), n.Group, n.Input, topics.StateOwnerTopic(n.State), n.State, point)
 }
