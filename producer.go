@@ -33,7 +33,8 @@ type ProducerConfig struct {
 	// BatchBytes is the uncompressed size at which a batch is full.
 	//
 	// The default is 512 KiB. For a topic with KeyHistory it is 32 KiB, because [Topic.History] reads
-	// the whole batch of each record.
+	// the whole batch of each record. A transaction returns to 512 KiB once such batches hold it up for
+	// over a second.
 	BatchBytes int
 
 	// BufferBytes limits the records that are waiting to be sent or acknowledged, so that they take at

@@ -29,6 +29,8 @@ type batch struct {
 	encodedWithID         window.BatchID  // the ID in the header of the encoded batch
 	reservedBytes         int             // charged to the memory budget
 	chargedOverhead       int             // charged in addition; see overhead.go
+	keptForResends        int             // charged while the callbacks of a failure run
+	topicLimit            int             // when the batch was opened; zero for one of SendIfUnchanged
 	deadline              time.Time
 	openedAt              time.Duration // on the producer's timestampClock
 	completed             chan struct{} // closed once all receivers are notified; created by flush

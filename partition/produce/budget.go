@@ -36,18 +36,19 @@ type memoryBudget struct {
 	capacity     int
 	callbackMark stack.Mark
 
-	mu                      sync.Mutex // guards the fields below
-	pendingBytesLimit       int        // current limit on pending bytes; at most capacity
-	freeBytes               int        // unused part of the limit; negative if the limit is exceeded
-	unavailableBytes        int        // pending for unavailable partitions, and not deducted from freeBytes
-	overheadBytes           int        // not part of the pending bytes
-	isLinkSlow              bool       // according to the latest written batch
-	limitLastHalvedAt       time.Time  // when the limit was last halved
-	extraBytesForCallbacks  int        // bytes by which the limit may be exceeded while callbacks run
-	finishedCallbackBatches int        // number of batches whose callbacks have returned
-	waiters                 []*budgetWaiter
-	exhausted               chan struct{}               // see whenExhausted; nil if nobody has asked for it
-	runningCallbacks        map[*budgetAccount]struct{} // the partitions whose senders are running callbacks
+	mu                        sync.Mutex // guards the fields below
+	pendingBytesLimit         int        // current limit on pending bytes; at most capacity
+	freeBytes                 int        // unused part of the limit; negative if the limit is exceeded
+	unavailableBytes          int        // pending for unavailable partitions, and not deducted from freeBytes
+	overheadBytes             int        // not part of the pending bytes
+	isLinkSlow                bool       // according to the latest written batch
+	limitLastHalvedAt         time.Time  // when the limit was last halved
+	extraBytesForCallbacks    int        // bytes by which the limit may be exceeded while callbacks run
+	finishedCallbackBatches   int        // number of batches whose callbacks have returned
+	callbacksHaveFilledBuffer bool       // the send of a callback has once found no capacity
+	waiters                   []*budgetWaiter
+	exhausted                 chan struct{}               // see whenExhausted; nil if nobody has asked for it
+	runningCallbacks          map[*budgetAccount]struct{} // the partitions whose senders are running callbacks
 }
 
 func newMemoryBudget(capacity int) *memoryBudget {

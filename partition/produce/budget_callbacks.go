@@ -55,11 +55,27 @@ func (b *memoryBudget) addWaiter(w *budgetWaiter) {
 		b.waiters = append(b.waiters, w)
 		return
 	}
+	b.callbacksHaveFilledBuffer = b.callbacksHaveFilledBuffer || !b.fitsCapacity(w.wantedBytes)
 	i := 0
 	for i < len(b.waiters) && b.waiters[i].isCallback {
 		i++
 	}
 	b.waiters = slices.Insert(b.waiters, i, w)
+}
+
+// keepForResends charges the n bytes of a failed batch as overhead, so that only callbacks can use them,
+// and returns that charge. Otherwise other callers would take the space before the records are sent
+// again, and each failure would add to the buffer. It charges nothing until a callback has met a full
+// buffer, because it slows down a caller whose mutex the callbacks need.
+func (b *memoryBudget) keepForResends(a *budgetAccount, n int) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.callbacksHaveFilledBuffer {
+		return 0
+	}
+	a.overheadBytes += n
+	b.overheadBytes += n
+	return n
 }
 
 // grantCallbacks serves the waiting callbacks that fit, in order, and reports whether that was all of
@@ -95,7 +111,8 @@ func (b *memoryBudget) grantIfCallbacksStalled(w *budgetWaiter, rounds *int) boo
 		return true // granted in the meantime
 	}
 	fitsWithoutOverhead := b.pendingBytes()+w.wantedBytes <= b.capacity // a callback could never free that
-	if len(b.runningCallbacks) == 0 || b.finishedCallbackBatches != *rounds || !fitsWithoutOverhead {
+	isStalled := len(b.runningCallbacks) > 0 && b.finishedCallbackBatches == *rounds
+	if !isStalled || !fitsWithoutOverhead || b.waiters[0].isCallback { // that one waits for space, not for w
 		*rounds = b.finishedCallbackBatches
 		return false
 	}

@@ -137,9 +137,9 @@ func TestCallerThatBlocksACallbackCanFillTheCapacity(t *testing.T) {
 }
 
 func TestCallbacksResendThroughAnOutageWithinTheBuffer(t *testing.T) {
-	const bufferBytes, outage = 256 << 10, 100 * time.Second
+	const bufferBytes, outage = 256 << 10, 6 * time.Minute
 	for _, tc := range []struct{ partitions, valueBytes, records int }{
-		{1, 10, 10_000}, {1, 10_000, 200}, {12, 10, 10_000}, {12, 10_000, 200},
+		{1, 10, 10_000}, {1, 10_000, 200}, {12, 10, 10_000}, {12, 10_000, 200}, {30, 1000, 1000},
 	} {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -171,10 +171,14 @@ func TestCallbacksResendThroughAnOutageWithinTheBuffer(t *testing.T) {
 						accepted.Add(1)
 					}
 				}()
-				time.Sleep(outage - time.Second)
+				time.Sleep(2 * time.Minute)
+				early := accepted.Load()
+				time.Sleep(outage - 2*time.Minute - time.Second)
+				require.InEpsilon(t, early, accepted.Load(), 0.1, "only the overhead of the batches varies")
 				require.Less(t, accepted.Load()*int64(max(tc.valueBytes, entryOverhead)), int64(2*bufferBytes))
 				time.Sleep(2 * time.Second)
 				require.EqualValues(t, tc.records, stored.Load())
+				require.Equal(t, bufferBytes, p.memoryBudget.unusedCapacity())
 			})
 		})
 	}

@@ -76,3 +76,32 @@ func TestSmallBatchesOfKeyHistoryArePipelinedAgainAfterTimeouts(t *testing.T) {
 		require.NoError(t, p.Close(t.Context()))
 	})
 }
+
+func TestOnlyBackloggedTransactionLeavesTheSmallBatches(t *testing.T) {
+	for _, tc := range []struct {
+		roundTrip                time.Duration
+		isTransactional, isSmall bool
+	}{
+		{roundTrip: 10 * time.Millisecond, isTransactional: true, isSmall: true},
+		{roundTrip: 150 * time.Millisecond, isTransactional: true, isSmall: false},
+		{roundTrip: 150 * time.Millisecond, isTransactional: false, isSmall: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &slowLinkCluster{bytesPerSecond: 1e9, roundTrip: tc.roundTrip, keyHistory: true}
+			p, err := New(Config{}, c)
+			require.NoError(t, err)
+			if tc.isTransactional {
+				p.BeginTransaction("import", 1, 0)
+			}
+			began := time.Now()
+			sendAndFlush(t, p, newEvents(12_000, 1000))
+			require.Equal(t, tc.isSmall, slices.Max(c.batchSizes) <= keyhistory.BatchBytes, "%+v", tc)
+			if tc.isTransactional {
+				require.Less(t, time.Since(began), 5*time.Second)
+				p.BeginTransaction("import", 1, 1)
+			}
+			require.Equal(t, keyhistory.BatchBytes, p.queues()[0].batchSizeLimit())
+			require.NoError(t, p.Close(t.Context()))
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/busy"
@@ -21,6 +22,24 @@ type roundTrip struct {
 // predictsWithin reports whether a batch of the given size should be acknowledged within limit.
 func (r roundTrip) predictsWithin(bytes int, limit time.Duration) bool {
 	return r.bytes > 0 && float64(r.took)*max(1, float64(bytes)/float64(r.bytes)) <= float64(limit)
+}
+
+// maxTransactionBacklog is the time by which the small batches for a topic with KeyHistory may delay a
+// transaction. Other sends can afford to wait, but a transaction would time out on a distant link.
+const maxTransactionBacklog = time.Second
+
+// noteTransactionBacklog ends the small batches for the rest of b's transaction if the sealed ones need
+// more than maxTransactionBacklog at b's round trip. The caller holds mu.
+func (q *partitionQueue) noteTransactionBacklog(b *batch, roundTrip time.Duration) {
+	rounds := time.Duration(len(q.sealedBatches) / window.Limit)
+	if rounds*roundTrip > maxTransactionBacklog {
+		q.backloggedTransaction = b.transaction
+	}
+}
+
+// isTransactionBacklogged requires mu.
+func (q *partitionQueue) isTransactionBacklogged() bool {
+	return q.backloggedTransaction != nil && q.backloggedTransaction == q.producer.transaction.Load()
 }
 
 // attemptTimeout returns the timeout for the first attempt of b as the oldest batch.
@@ -46,7 +65,8 @@ func (q *partitionQueue) recordAck(now time.Time, b *batch, took time.Duration) 
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lastRoundTrip = roundTrip{bytes: b.reservedBytes, took: took}
-	size, full := b.builder.Size(), q.batchSizeLimit()
+	size := b.builder.Size()
+	full := min(q.sizeAndTimeoutTuner.Bytes(), cmp.Or(b.topicLimit, q.topicBatchLimit()))
 	if size < full { // extrapolate to a full batch
 		took = time.Duration(float64(took) * float64(full) / float64(size))
 	}
@@ -55,6 +75,7 @@ func (q *partitionQueue) recordAck(now time.Time, b *batch, took time.Duration) 
 	}
 	q.sizeAndTimeoutTuner.Arrived(size, took)
 	q.lastAck = now
+	q.noteTransactionBacklog(b, q.lastRoundTrip.took)
 	q.canPipeline = !q.sizeAndTimeoutTuner.Slow() && 4*window.Limit*took <= q.sizeAndTimeoutTuner.Limit()
 }
 

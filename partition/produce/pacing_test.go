@@ -22,6 +22,7 @@ import (
 // wastes the time that it has used.
 type slowLinkCluster struct {
 	bytesPerSecond int
+	roundTrip      time.Duration
 	keyHistory     bool
 
 	mu         sync.Mutex // guards the fields below
@@ -38,7 +39,7 @@ func (c *slowLinkCluster) Produce(ctx context.Context, _ partition.ProduceReques
 	c.batchSizes = append(c.batchSizes, len(b))
 	c.mu.Unlock()
 	select {
-	case <-time.After(time.Duration(len(b)) * time.Second / time.Duration(c.bytesPerSecond)):
+	case <-time.After(c.roundTrip + time.Duration(len(b))*time.Second/time.Duration(c.bytesPerSecond)):
 	case <-ctx.Done():
 		return partition.ProduceResponse{}, ctx.Err()
 	}

@@ -41,6 +41,7 @@ type partitionQueue struct {
 	canPipeline               bool          // the link is fast enough for several batches in flight
 	lastAck                   time.Time     // when the last batch was acknowledged
 	lastRoundTrip             roundTrip     // of that batch; zero if an attempt has timed out since
+	backloggedTransaction     *transaction  // see noteTransactionBacklog
 
 	inFlight        []*batch // oldest first; the sender is working on the first
 	inFlightWindow  window.Window
@@ -95,8 +96,13 @@ func (q *partitionQueue) add(ctx context.Context, rec *Record, size int, done Re
 
 // batchSizeLimit returns the size at which a batch is full. The caller holds mu.
 func (q *partitionQueue) batchSizeLimit() int {
-	limit := min(q.sizeAndTimeoutTuner.Bytes(), int(q.topic.maxBatchBytes.Load()))
-	if q.topic.hasKeyHistory.Load() {
+	return min(q.sizeAndTimeoutTuner.Bytes(), q.topicBatchLimit())
+}
+
+// topicBatchLimit is the part of batchSizeLimit that depends on the topic. The caller holds mu.
+func (q *partitionQueue) topicBatchLimit() int {
+	limit := int(q.topic.maxBatchBytes.Load())
+	if q.topic.hasKeyHistory.Load() && !q.isTransactionBacklogged() {
 		return min(limit, q.producer.keyHistoryBatchBytes)
 	}
 	return limit
@@ -180,6 +186,7 @@ func (q *partitionQueue) getOrCreateCurrentBatch() *batch {
 	if q.currentBatch == nil {
 		q.lastOpenedBatchNumber++
 		q.currentBatch = q.producer.newBatch(q.lastOpenedBatchNumber, q.sizeHint)
+		q.currentBatch.topicLimit = q.topicBatchLimit()
 	}
 	return q.currentBatch
 }
