@@ -124,8 +124,9 @@ func measureHistoryImport(b *testing.B, brokers, batchBytes int) {
 	s.eachInstance(stop)
 	s.eachInstance(start)
 	require.Equal(b, 100, s.lengthOfHistory("1"))
-	before := s.bytesRead.Load() - s.cleanupBytesRead.Load()
+	time.Sleep(2 * time.Second) // the reads of the start cannot be told from those of large batches
+	before := s.bytesRead.Load()
 	require.Equal(b, 100, s.lengthOfHistory("2501"))
-	b.ReportMetric(float64(s.bytesRead.Load()-s.cleanupBytesRead.Load()-before)/1e3, "history-KB")
+	b.ReportMetric(float64(s.bytesRead.Load()-before)/1e3, "history-KB")
 	s.eachInstance(stop)
 }
