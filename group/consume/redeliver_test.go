@@ -61,5 +61,9 @@ func TestOnlyRepeatedRedeliveryFetchesAgain(t *testing.T) {
 		first := leaveAt(1)
 		require.Same(t, first, leaveAt(1), "the first redelivery of each offset keeps the buffer")
 		require.NotSame(t, first, leaveAt(1))
+
+		require.NoError(t, c.Seek(all[1], 0))
+		first = leaveAt(0)
+		require.Same(t, first, leaveAt(0), "a seek starts anew")
 	})
 }
