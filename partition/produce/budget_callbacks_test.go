@@ -136,6 +136,34 @@ func TestCallerThatBlocksACallbackCanFillTheCapacity(t *testing.T) {
 	})
 }
 
+func TestStalledCallerDoesNotOvertakeAWaitingCallback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own, other := new(budgetAccount), new(budgetAccount)
+		b := newMemoryBudget(1000)
+		b.chargeOverhead(other, 1000)
+		b.runCallbacks(own, 1, func() {
+			var caller sync.WaitGroup
+			caller.Go(func() {
+				time.Sleep(time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				assert.Error(t, b.reserve(ctx, nil, other, 1))
+			})
+			require.Error(t, reserveForAMinute(t, b, other, 1))
+			caller.Wait()
+		})
+	})
+}
+
+func TestFailedBatchIsKeptForResendsOnlyAfterACallbackHasMetAFullBuffer(t *testing.T) {
+	a := new(budgetAccount)
+	b := newMemoryBudget(2 * initialPendingBytesLimit)
+	for _, want := range []int{0, 0, 100} { // within the limit, within the capacity, beyond it
+		b.runCallbacks(a, 1, func() { require.NoError(t, b.reserve(t.Context(), nil, a, initialPendingBytesLimit)) })
+		require.Equal(t, want, b.keepForResends(a, 100))
+	}
+}
+
 func TestCallbacksResendThroughAnOutageWithinTheBuffer(t *testing.T) {
 	const bufferBytes, outage = 256 << 10, 6 * time.Minute
 	for _, tc := range []struct{ partitions, valueBytes, records int }{
