@@ -30,9 +30,10 @@ func TestBestFigureIsTheLowestSinceItsException(t *testing.T) {
 		"0.9.0.txt":  {Data: []byte("a/x 3ms 3ms 3kB 3 -\nb/x 3ms 3ms 3kB 3 -\nc/x 3ms - - - -\n")},
 		"0.10.0.txt": {Data: []byte("a/x 2ms 4ms 2kB 2 -\n")},
 		"exceptions.txt": {Data: []byte(`# a comment
-			0.9.0 a/* duration a reason
-			0.10.0 a/* latency a reason
-			unreleased a/x bytes a reason`)},
+			0.9.0 a/* duration a reason in five words
+			0.10.0 a/* latency a reason in five words
+			0.9.0 */* duration it must name one program
+			unreleased a/x bytes a reason in five words`)},
 	})
 	require.NoError(t, err)
 	const ms = int64(time.Millisecond)
@@ -42,7 +43,7 @@ func TestBestFigureIsTheLowestSinceItsException(t *testing.T) {
 }
 
 func TestExceptionNeedsAKnownFigureAndAReason(t *testing.T) {
-	for _, line := range []string{"0.8.0 a/x heap", "0.8.0 a/x memory a reason"} {
+	for _, line := range []string{"0.8.0 a/x heap only four words here", "0.8.0 a/x memory a reason in five words"} {
 		_, err := parseExceptions(line)
 		require.ErrorContains(t, err, line)
 	}

@@ -1,6 +1,7 @@
 package idioms
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/samsalog/samsa"
@@ -70,7 +71,10 @@ func storedAtLeastOnce(topic string) func(*run) error {
 func storedIf(topic string, isRight func(e entry, found int) bool) func(*run) error {
 	return func(r *run) error {
 		found := make([]int, len(r.entries))
-		err := r.readAll(topic, func(rec samsa.Record) { found[idOf(rec)]++ })
+		err := r.readAll(topic, func(rec samsa.Record) error {
+			found[idOf(rec)]++
+			return r.checkOutput(rec)
+		})
 		if err != nil {
 			return err
 		}
@@ -85,13 +89,26 @@ func storedIf(topic string, isRight func(e entry, found int) bool) func(*run) er
 	}
 }
 
-func (r *run) readAll(topic string, visit func(samsa.Record)) error {
+// checkOutput requires the partition of the record's key. The value of a handler's output is the ID.
+func (r *run) checkOutput(rec samsa.Record) error {
+	if home, _ := samsa.XXHash64.Partition(rec.Key, r.partitions); rec.Partition != home {
+		return fmt.Errorf("record %s is in %v instead of partition %d", rec.Key, partitionOf(rec), home)
+	}
+	if bytes.Equal(rec.Value, rec.Key) {
+		return nil
+	}
+	return r.checkValue(rec)
+}
+
+func (r *run) readAll(topic string, visit func(samsa.Record) error) error {
 	for _, p := range r.admin.Topic(topic).Partitions() {
 		for rec, err := range p.Range(r.ctx, 0, -1) {
 			if err != nil {
 				return err
 			}
-			visit(rec)
+			if err := visit(rec); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

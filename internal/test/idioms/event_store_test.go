@@ -81,18 +81,18 @@ func appendToTheHistoryOfAnAccount(r *run) error {
 
 func eventsAreNumbered(r *run) error {
 	var lengths [accounts]int
-	var wrong error
-	err := r.readAll("accounts", func(rec samsa.Record) {
+	err := r.readAll("accounts", func(rec samsa.Record) error {
 		account := idOf(rec)
 		if string(rec.Value) != strconv.Itoa(lengths[account]) {
-			wrong = fmt.Errorf("event %d of account %d has the number %s", lengths[account], account, rec.Value)
+			return fmt.Errorf("event %d of account %d has the number %s", lengths[account], account, rec.Value)
 		}
 		lengths[account]++
+		return nil
 	})
 	for account, length := range lengths {
-		if length != importedEvents+r.records/accounts {
-			wrong = fmt.Errorf("account %d has %d events", account, length)
+		if err == nil && length != importedEvents+r.records/accounts {
+			err = fmt.Errorf("account %d has %d events", account, length)
 		}
 	}
-	return errors.Join(err, wrong)
+	return err
 }

@@ -25,7 +25,7 @@ var (
 
 var handlers = []program{
 	{
-		main: handleUrgentOrdersBesideABacklog, inputs: orders, liveInput: "urgent", checks: checks(eachOnce, committed),
+		main: handleUrgentOrdersBesideABacklog, inputs: orders, hasUrgent: true, checks: checks(eachOnce, committed),
 		conditions: []condition{backlog, manyJobs, documents.withUnsteady(latency)},
 	},
 	{
@@ -75,7 +75,7 @@ func (r *run) finishCurrent(ctx context.Context) {
 }
 
 func handleUrgentOrdersBesideABacklog(r *run) error {
-	cfg := handle.Config{Group: group, Topics: []string{"orders", "urgent"}}
+	cfg := handle.Config{Group: group, Topics: []string{"orders", urgent}}
 	return handle.Run(r.untilDone, r.client, cfg, func(_ context.Context, rec samsa.Record) error {
 		for range 10 {
 			r.work()

@@ -3,6 +3,7 @@ package idioms
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"maps"
 	"os"
 	"runtime"
@@ -44,11 +45,16 @@ func runNames(release string) (names []string) {
 }
 
 func forEachRun(t *testing.T, test func(*testing.T, program, condition)) {
+	selected := 0
 	for _, p := range programs {
 		for _, c := range p.conditions {
-			t.Run(runName(p, c), func(t *testing.T) { test(t, p, c) })
+			t.Run(runName(p, c), func(t *testing.T) {
+				selected++
+				test(t, p, c)
+			})
 		}
 	}
+	require.Positive(t, selected, "-run selects no program")
 }
 
 // measureMedians adds runs until there are runsPerMedian. It stops at a wrong result.
@@ -84,6 +90,11 @@ func TestIdioms(t *testing.T) {
 		for _, regression := range regressions(got, best) {
 			t.Error(regression)
 		}
+		if t.Failed() || testing.Verbose() {
+			for _, release := range slices.Sorted(maps.Keys(releases.recordings)) {
+				t.Log(release, "has", strings.Join(releases.recordings[release][runName(p, c)].columns(), " "))
+			}
+		}
 	})
 }
 
@@ -97,7 +108,7 @@ func record(t *testing.T) {
 	forEachRun(t, func(t *testing.T, p program, c condition) {
 		got, wrong := measureMedians(t, p, c)
 		if wrong != nil {
-			t.Logf("%s: %v", wrongResult, wrong)
+			fmt.Printf("%s is recorded as a %s: %v\n", runName(p, c), wrongResult, wrong)
 		}
 		rec[runName(p, c)] = got
 	})
@@ -112,7 +123,13 @@ func TestEachReleaseHasRecordedThePresentPrograms(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, releases.recordings)
 	for release, rec := range releases.recordings {
-		assert.ElementsMatch(t, runNames(release), slices.Collect(maps.Keys(rec)), "run .ci/idioms record %s COMMIT", release)
+		for _, name := range runNames(release) {
+			if rec[name] == nil {
+				t.Errorf("run .ci/idioms record %s -run TestIdioms/%s", release, name)
+			}
+			delete(rec, name)
+		}
+		assert.Empty(t, slices.Sorted(maps.Keys(rec)), "these runs are gone; run .ci/idioms record %s", release)
 	}
 }
 
@@ -122,12 +139,12 @@ func TestExceptionsNameARunAndNewOnesHaveAnUpgradeNote(t *testing.T) {
 	notes, err := os.ReadFile("../../../docs/run/upgrading.md")
 	require.NoError(t, err)
 	for _, e := range releases.exceptions {
-		assert.True(t, slices.ContainsFunc(runNames(unreleased), e.matches), "no run matches %s", e.run)
+		assert.True(t, slices.ContainsFunc(runNames(unreleased), e.matches), "%s must name one program, and match one of its conditions", e.run)
 		if e.release != unreleased {
-			assert.Contains(t, releases.recordings, e.release)
+			assert.Contains(t, slices.Sorted(maps.Keys(releases.recordings)), e.release, "or %s", unreleased)
 			continue
 		}
-		hasNote := strings.Contains(strings.Join(strings.Fields(string(notes)), " "), e.reason)
+		hasNote := strings.Contains(strings.Join(strings.Fields(strings.ToLower(string(notes))), " "), strings.ToLower(e.reason))
 		assert.True(t, hasNote, "docs/run/upgrading.md does not say %q", e.reason)
 	}
 }

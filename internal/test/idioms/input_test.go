@@ -1,6 +1,7 @@
 package idioms
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -11,10 +12,11 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-const liveRecords = 100
+// urgent is the topic that gets a few records beside the input of some programs.
+const urgent = "urgent"
 
-// live is the condition of a program's liveInput.
-var live = condition{records: liveRecords, partitions: 1, batch: 1, valueBytes: 100, span: 10 * time.Second}
+// live is the condition of that topic.
+var live = condition{records: 100, partitions: 1, batch: 1, valueBytes: 100, span: 10 * time.Second}
 
 var filler = strings.Repeat("the quick brown fox jumps over the lazy dog ", 2500)
 
@@ -23,6 +25,17 @@ func (c condition) record(topic string, id int) samsa.Record {
 	value := fmt.Appendf(make([]byte, 0, c.valueBytes), `"%d `, id)
 	value = append(value, filler[:c.valueBytes-len(value)-1]...)
 	return samsa.Record{Topic: topic, Key: strconv.AppendInt(nil, int64(id), 10), Value: append(value, '"')}
+}
+
+// checkValue fails unless rec has the value of its ID.
+func (c condition) checkValue(rec samsa.Record) error {
+	if rec.Topic == urgent {
+		c = live
+	}
+	if !bytes.Equal(rec.Value, c.record(rec.Topic, idOf(rec)).Value) {
+		return fmt.Errorf("record %s of %s has the value %.40q", rec.Key, rec.Topic, rec.Value)
+	}
+	return nil
 }
 
 func idOf(rec samsa.Record) int {
@@ -79,6 +92,12 @@ func (r *run) feed(topic string, c condition, first int) error {
 
 // work takes the time that the application needs for one record.
 func (r *run) work() { time.Sleep(serialWork / time.Duration(r.records)) }
+
+// finish records that the program is done with a record that it has read.
+func (r *run) finish(rec samsa.Record) {
+	r.finishID(idOf(rec))
+	r.noteRead(rec, r.checkValue(rec))
+}
 
 // process works on a record, and finishes it.
 func (r *run) process(rec samsa.Record) {

@@ -1,9 +1,11 @@
 package idioms
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +22,7 @@ type ledger struct {
 	left       int
 	lastOffset map[samsa.TopicPartition]samsa.Offset
 	disorder   error
+	damage     error
 	lastFinish time.Time
 	worst      time.Duration
 }
@@ -51,11 +54,11 @@ func (l *ledger) countAttempt(id int) int {
 	return l.entries[id].attempts
 }
 
-// finish records that the program is done with a record that it has read.
-func (l *ledger) finish(rec samsa.Record) {
-	l.finishID(idOf(rec))
+// noteRead records the position of a finished record, and the error of its value, if any.
+func (l *ledger) noteRead(rec samsa.Record, damage error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.damage = cmp.Or(l.damage, damage)
 	p := partitionOf(rec)
 	if last, ok := l.lastOffset[p]; ok && rec.Offset <= last {
 		l.disorder = fmt.Errorf("%v: offset %d was finished after %d", p, rec.Offset, last)
@@ -121,6 +124,13 @@ func (l *ledger) worstWait() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.worst
+}
+
+func (l *ledger) describeRest() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	first := slices.IndexFunc(l.entries, func(e entry) bool { return e.finishes == 0 && !e.isDiscarded && !e.isInDoubt })
+	return fmt.Sprintf("%d of %d records are unfinished, and the first has the ID %d", l.left, len(l.entries), first)
 }
 
 func (l *ledger) isComplete() bool {

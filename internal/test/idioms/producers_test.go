@@ -2,6 +2,7 @@ package idioms
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -20,7 +21,7 @@ var (
 
 var producers = []program{
 	{
-		main: sendPerRequestWithADeadline, outputs: events, checks: checks(stored("events", 1), noFailureWithoutOutage),
+		main: sendPerRequestWithADeadline, outputs: events, checks: checks(stored("events", 1), failsOnlyInTheOutage),
 		conditions: []condition{webRequests, rushHour, webRequests.withOutage(5 * time.Second), webRequests.withReplicas().withOutage(5 * time.Second)},
 	},
 	{
@@ -45,11 +46,18 @@ var producers = []program{
 	},
 }
 
-func noFailureWithoutOutage(r *run) error {
-	if r.outage > 0 {
-		return nil
+// failsOnlyInTheOutage allows a second before and after it.
+func failsOnlyInTheOutage(r *run) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, e := range r.entries {
+		at := e.arrivedAt.Sub(r.began)
+		isInOutage := r.outage > 0 && at > outageStart-time.Second && at < outageStart+r.outage+time.Second
+		if e.finishes != 1 && !isInOutage {
+			return fmt.Errorf("request %d has failed, although it came after %v", id, at)
+		}
 	}
-	return eachOnce(r)
+	return nil
 }
 
 // nextEvent waits until the application has the event with that ID.

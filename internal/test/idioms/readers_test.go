@@ -17,7 +17,7 @@ var readers = []program{
 		conditions: []condition{trickle, trickle.withReplicas().withOutage(10 * time.Second), onePartition, imported},
 	},
 	{
-		main: serveUrgentOrdersBesideABacklog, inputs: orders, liveInput: "urgent", checks: checks(eachOnce, inOrder, committed),
+		main: serveUrgentOrdersBesideABacklog, inputs: orders, hasUrgent: true, checks: checks(eachOnce, inOrder, committed),
 		conditions: []condition{backlog, imported, documents},
 	},
 	{
@@ -64,7 +64,7 @@ func (r *run) loop(ctx context.Context, topics ...string) error {
 
 func processInALoop(r *run) error { return r.loop(r.untilDone, "orders") }
 
-func serveUrgentOrdersBesideABacklog(r *run) error { return r.loop(r.untilDone, "orders", "urgent") }
+func serveUrgentOrdersBesideABacklog(r *run) error { return r.loop(r.untilDone, "orders", urgent) }
 
 func storeInBulkBySizeOrTime(r *run) error {
 	const size, interval, insertTime = 500, time.Second, 50 * time.Millisecond
@@ -211,6 +211,9 @@ func serveEachRequestWithItsOwnConsumer(r *run) error {
 			for _, rec := range recs {
 				if int(rec.Offset) != shown {
 					return fmt.Errorf("%v: got offset %d instead of %d", p, rec.Offset, shown)
+				}
+				if err := r.checkValue(rec); err != nil {
+					return err
 				}
 				shown++
 			}

@@ -16,6 +16,8 @@ const (
 	noFigure    = "-"
 	wrongResult = "wrong result"
 	unreleased  = "unreleased"
+
+	minReasonWords = 5 // fewer would be found in any upgrade note
 )
 
 // A recording has the figures of one release, by the name of a program and its condition. They are
@@ -25,7 +27,7 @@ type recording map[string]figures
 // An exception accepts that a release has made a figure worse. Earlier releases no longer count for it.
 type exception struct {
 	release string
-	run     string // a pattern for path.Match
+	run     string // a program, a slash, and a pattern of conditions for path.Match
 	figure  figure
 	reason  string
 }
@@ -60,8 +62,9 @@ func (b baseline) best(run string) figures {
 }
 
 func (e exception) matches(run string) bool {
+	program, _, _ := strings.Cut(e.run, "/")
 	matches, _ := path.Match(e.run, run)
-	return matches
+	return matches && strings.HasPrefix(run, program+"/")
 }
 
 func readBaseline(testdata fs.FS) (baseline, error) {
@@ -142,8 +145,10 @@ func (rec recording) write(to io.Writer) error {
 
 func parseExceptions(text string) (all []exception, _ error) {
 	for _, fields := range fieldsOfLines(text) {
-		if len(fields) < 4 || !slices.Contains(allFigures, figure(fields[2])) {
-			return nil, fmt.Errorf("%q needs a release, a run, a figure and a reason", strings.Join(fields, " "))
+		const minFields = 3 + minReasonWords
+		if len(fields) < minFields || !slices.Contains(allFigures, figure(fields[2])) {
+			return nil, fmt.Errorf("%q needs a release, a run, one of the figures %v, and a reason of %d words or more",
+				strings.Join(fields, " "), allFigures, minReasonWords)
 		}
 		all = append(all, exception{release: fields[0], run: fields[1], figure: figure(fields[2]), reason: strings.Join(fields[3:], " ")})
 	}

@@ -1,8 +1,10 @@
 package idioms
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"runtime"
 	"strings"
@@ -25,7 +27,7 @@ type program struct {
 	main       func(*run) error // its name is the program's
 	since      string           // the first release that has its API, if 0.7.0 does not
 	inputs     []string         // topics that get the condition's records
-	liveInput  string           // a topic that gets a few records meanwhile
+	hasUrgent  bool             // the topic urgent gets a few records meanwhile
 	outputs    []string         // topics that start empty
 	prepare    func(*run) error // before the clock starts
 	checks     []func(*run) error
@@ -76,7 +78,10 @@ func measure(t *testing.T, p program, c condition) (result figures, wrong error)
 		if errors.Is(err, context.Canceled) && r.isComplete() {
 			err = nil
 		}
-		wrong = errors.Join(err, ctx.Err())
+		if ctx.Err() != nil {
+			err = fmt.Errorf("the program has not ended in %v; %s", timeLimit, r.describeRest())
+		}
+		wrong = cmp.Or(err, r.damage)
 		for _, check := range p.checks {
 			if wrong == nil {
 				wrong = check(r)
@@ -94,9 +99,9 @@ func prepareRun(ctx context.Context, t *testing.T, p program, c condition) *run 
 	r := &run{condition: c, ctx: ctx, cluster: startCluster(t, brokers)}
 	r.admin = r.cluster.dial(r.cluster.network)
 	total := c.records * max(1, len(p.inputs))
-	if p.liveInput != "" {
-		total += liveRecords
-		require.NoError(t, r.admin.CreateTopic(ctx, samsa.TopicConfig{Name: p.liveInput}))
+	if p.hasUrgent {
+		total += live.records
+		require.NoError(t, r.admin.CreateTopic(ctx, samsa.TopicConfig{Name: urgent}))
 	}
 	r.ledger = newLedger(ctx, total)
 	for _, topic := range append(p.inputs, p.outputs...) {
@@ -135,8 +140,8 @@ func (r *run) start(t *testing.T, p program) {
 			meanwhile(func() error { return r.feed(topic, r.condition, i*r.records) })
 		}
 	}
-	if p.liveInput != "" {
-		meanwhile(func() error { return r.feed(p.liveInput, live, len(p.inputs)*r.records) })
+	if p.hasUrgent {
+		meanwhile(func() error { return r.feed(urgent, live, len(p.inputs)*r.records) })
 	}
 	if r.outage > 0 {
 		meanwhile(func() error {
