@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,7 +26,6 @@ func TestRecoverShowsLossAsksAndKeepsRecords(t *testing.T) {
 		require.NoError(t, cluster.Broker(1).Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "single"})) // broker 1 has seen the move
 		cli.withInput("one\ntwo\n").mustRun("produce orders")
 		cli.requireExit(1, "stop the broker first", "recover -yes", survivor)
-		synctest.Wait() // a simulated disk remembers a half-written file, and does not see the command move it
 		require.NoError(t, cluster.KillAll())
 		cli.requireExit(1, "is not a broker's data directory", "recover -yes", root)
 
@@ -46,8 +46,12 @@ func TestRecoverShowsLossAsksAndKeepsRecords(t *testing.T) {
 		require.NoError(t, os.WriteFile(segments[0], []byte("garbage"), 0o600))
 		require.NotContains(t, cli.mustRun("verify", survivor), backup, "the broker does not read the backup")
 
-		require.NoError(t, cluster.Restart(t.Context(), 1))
-		cli.client = cluster.Broker(1).Client()
+		// Restart would use the simulated disk, which has not seen the command move its files.
+		voters := []samsa.Voter{{ID: 1, Addr: "broker-1"}, {ID: 2, Addr: "broker-2"}, {ID: 3, Addr: "broker-3"}}
+		founder, err := samsa.Open(t.Context(), samsa.Config{ID: 1, Dir: survivor, Addr: "broker-1", Transport: transport.NewNetwork(), Voters: voters})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, founder.Close()) }()
+		cli.client = founder.Client()
 		require.Equal(t, "one\ntwo\n", cli.mustRun("consume orders -last 5 -raw"))
 	})
 }
