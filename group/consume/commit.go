@@ -45,21 +45,7 @@ func (c *Consumer) commitRecords(ctx context.Context, recs []Record) error {
 	if err != nil {
 		return err
 	}
-	return c.commitWithRetry(ctx, func() ([]pendingCommit, error) {
-		var remaining []pendingCommit
-		for _, pc := range commits {
-			if pc.partition.removed {
-				return nil, &Error{pc.partition.name, ErrNotAssigned}
-			}
-			if !c.cfg.Manual { // or the next automatic commit would override this one
-				pc.position = pc.partition.progress.processed
-			}
-			if pc.position.offset != pc.partition.progress.committed.offset {
-				remaining = append(remaining, pc)
-			}
-		}
-		return remaining, nil
-	})
+	return c.commitShared(ctx, commits)
 }
 
 // markRecordsProcessed marks records as processed and returns the positions to commit. The highest

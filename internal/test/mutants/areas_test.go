@@ -234,7 +234,7 @@ var areas = []area{
 	{
 		name: "commits",
 		critical: []string{
-			"group/commit.go", "group/expire.go", "group/consume/commit.go", "group/consume/progress.go", "group/consume/position.go",
+			"group/commit.go", "group/expire.go", "group/consume/commit.go", "group/consume/commit_shared.go", "group/consume/progress.go", "group/consume/position.go",
 			"group/consume/start_offset.go", "group/consume/truncation.go",
 		},
 		tests: []string{"group/consume", "group"},
