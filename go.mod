@@ -35,6 +35,7 @@ ignore (
 	./internal/test/processes
 	./internal/test/servicelife
 	./internal/test/takeover
+	./internal/test/turns
 	./internal/test/zones
 	./service/backup/internal/model
 	./service/handle/internal/model

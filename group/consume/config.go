@@ -132,12 +132,12 @@ type Config struct {
 	// FetchBytes limits the size of one fetch response, which may exceed it by one batch.
 	//
 	// BufferBytes is the amount of fetched but undelivered data at which backlogs are no longer
-	// fetched. The other partitions still are, so the data may reach three times BufferBytes, plus
+	// fetched. Live partitions still are, so the data may reach about three times BufferBytes, plus
 	// the responses in flight. Batches stay compressed until their delivery starts. Those that are
-	// then kept decompressed between turns have a separate limit of four times BufferBytes, and
-	// paused partitions have as much again, for each of the two kinds. BufferBytes also limits the
-	// decompressed batches and decoded headers of one Poll. The limits on decompressed batches may
-	// be exceeded by one batch.
+	// then kept decompressed between turns have a separate limit of four times BufferBytes, or up to
+	// six times for live partitions. Paused partitions have four times BufferBytes for each of the two
+	// kinds. BufferBytes also limits the decoded headers and finished batches of one Poll. The limits
+	// on decompressed batches may be exceeded by one batch.
 	//
 	// Zero means 1 MiB and 8 MiB, respectively.
 	FetchBytes, BufferBytes int

@@ -44,6 +44,6 @@
 // # Source files
 //
 //   - Fetching: fetch.go, fetch_wait.go, fetch_backlog.go
-//   - Delivery: deliver.go, turns.go, buffer.go
+//   - Delivery: deliver.go, turns.go, buffer.go, buffer_trim.go
 //   - Fetch sessions: fetch_session.go, and session.go in package partition
 package consume

@@ -47,7 +47,7 @@ func (c *Consumer) handlePartitionResponse(f *fetchRequest, p *partitionState, a
 func (c *Consumer) resetOffset(p *partitionState, a partition.ReadAnswer) {
 	if c.cfg.Start == At {
 		c.pendingErr = &Error{p.name, fmt.Errorf("%w: offset %d; the partition has the offsets from %d up to, not including, %d", partition.OutOfRange, p.fetchOffset, a.Start, a.HighWatermark)}
-		p.removed = true
+		c.stopReading(p)
 		chans.Notify(c.wakeDelivery)
 		return
 	}

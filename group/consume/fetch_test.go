@@ -99,7 +99,7 @@ func TestFetchBufferStaysWithinLimit(t *testing.T) {
 				time.Sleep(time.Second)
 				synctest.Wait()
 				c.mu.Lock()
-				buffered := c.fetch.bufferedBytes
+				buffered := c.buffered.Total()
 				c.mu.Unlock()
 				require.LessOrEqual(t, buffered, 8*size)
 				f.withLock(func() { require.LessOrEqual(t, f.fetchCount, 3) })

@@ -298,10 +298,18 @@ func (c *Consumer) removePartitions(parts []*partitionState) {
 	for _, p := range parts {
 		c.noteRemoval(p)
 		c.keepHistory(p)
-		p.removed = true
+		c.stopReading(p)
 		p.generation++
 	}
 	c.partitions = slices.DeleteFunc(c.partitions, func(p *partitionState) bool { return p.removed })
+}
+
+// stopReading marks p as removed, so that it no longer affects the turns of the others. The caller must hold mu.
+func (c *Consumer) stopReading(p *partitionState) {
+	p.removed = true
+	p.lag.Observe(0)
+	p.fetchTurn.Leave()
+	c.countMemory(p)
 }
 
 func (c *Consumer) isCurrentGeneration(generation int) bool {
@@ -468,7 +476,9 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 
 // addPartition starts tracking a partition, which has no position yet. The caller must hold mu.
 func (c *Consumer) addPartition(tp TopicPartition, id partition.ID) *partitionState {
-	p := &partitionState{name: tp, id: id, history: c.unassignedHistories[id]}
+	p := &partitionState{name: tp, id: id, history: c.unassignedHistories[id], lag: c.averageLag.NewLag()}
+	p.turn = turnEntry{Value: p, Lag: &p.lag}
+	p.fetchTurn = turnEntry{Value: p, Lag: &p.lag}
 	delete(c.unassignedHistories, id)
 	p.progress = offsetProgress{delivered: unknownOffset, processed: unknownOffset, committed: unknownOffset}
 	p.leader, p.failedLeader = Leader{Epoch: log.NoEpoch}, Leader{Epoch: log.NoEpoch}

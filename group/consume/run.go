@@ -245,7 +245,7 @@ func (c *Consumer) replaceRecreatedPartition(old *partitionState, id partition.I
 	if c.cfg.Start == At {
 		if !old.removed {
 			c.pendingErr = &Error{old.name, fmt.Errorf("%w any more; another one with its name was created, whose offsets begin anew", partition.UnknownTopic)}
-			old.removed = true
+			c.stopReading(old)
 			chans.Notify(c.wakeDelivery)
 		}
 		return old

@@ -225,8 +225,8 @@ func (o *TransactionalOffsets) Reload() {
 	for _, pc := range o.pending {
 		if p := pc.partition; !p.removed {
 			o.awaitsRead = true
-			c.addBufferedBytes(p, -p.bufferedBytes)
 			p.resetPosition(unknownOffset)
+			c.countMemory(p)
 			p.hasPosition = false
 		}
 	}

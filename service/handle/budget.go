@@ -1,6 +1,9 @@
 package handle
 
-import "github.com/samsalog/samsa"
+import (
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/turns"
+)
 
 const (
 	memoryBudgetBytes   = 64 << 20 // size of the unfinished records above which partitions are paused; see memoryShare
@@ -15,8 +18,8 @@ type memoryBudget struct {
 	partitions partitionMap // they have equal shares
 	share      memoryShare
 
-	usedBytes       int // total size of the unfinished records
-	unrunnableBytes int // value of usedBytes when a worker last found nothing to run
+	used            turns.Memory // by the unfinished records
+	unrunnableBytes int          // value of used when a worker last found nothing to run
 
 	exceeded                  bool // the unfinished records exceed the budget
 	exceededByRunnableRecords bool // the records that are only waiting for a worker exceed it too
@@ -25,15 +28,16 @@ type memoryBudget struct {
 
 // updateExceededFlags reevaluates the limits and reports whether any has changed.
 func (b *memoryBudget) updateExceededFlags(idleWorker bool) bool {
-	if idleWorker || b.usedBytes < b.unrunnableBytes {
-		b.unrunnableBytes = b.usedBytes
+	used := b.used.Total()
+	if idleWorker || used < b.unrunnableBytes {
+		b.unrunnableBytes = used
 	}
 	budget := b.share.of(memoryBudgetBytes)
 	exceeds := func(n int, before bool) bool { return n > budget || before && n > budget/2 }
 	wasExceeded, wasRunnableExceeded := b.exceeded, b.exceededByRunnableRecords
-	b.exceeded, b.exceededByRunnableRecords = exceeds(b.usedBytes, wasExceeded), exceeds(b.usedBytes-b.unrunnableBytes, wasRunnableExceeded)
+	b.exceeded, b.exceededByRunnableRecords = exceeds(used, wasExceeded), exceeds(used-b.unrunnableBytes, wasRunnableExceeded)
 	wasExceededTwice := b.exceededTwice
-	b.exceededTwice = exceeds(b.usedBytes/2, wasExceededTwice)
+	b.exceededTwice = exceeds(used/2, wasExceededTwice)
 	return wasExceeded != b.exceeded || wasRunnableExceeded != b.exceededByRunnableRecords || wasExceededTwice != b.exceededTwice
 }
 
@@ -41,7 +45,7 @@ func (b *memoryBudget) updateExceededFlags(idleWorker bool) bool {
 func (b *memoryBudget) add(s *partitionState, bytes int) {
 	if !s.isGone() {
 		s.unfinishedBytes += bytes
-		b.usedBytes += bytes
+		b.used.Set(&s.memoryClaim, &s.dispatch.turns.lag, s.unfinishedBytes)
 	}
 }
 
@@ -50,10 +54,15 @@ func (b *memoryBudget) isScarce(s *partitionState) bool {
 	return b.exceededByRunnableRecords || (b.exceeded && s.unfinishedBytes > b.partitionShare())
 }
 
-// mustPause reports whether a partition may get no further records. One that uses little of its share
-// may continue up to twice the budget, so that a live partition does not wait for the others' backlogs.
+// mustPause reports whether a partition may get no further records. One that uses little of its share, or
+// is light, may continue up to twice the budget, so that it does not wait for the others' backlogs.
 func (b *memoryBudget) mustPause(s *partitionState) bool {
-	return b.isScarce(s) && (s.unfinishedBytes > b.partitionShare()/4 || b.exceededTwice)
+	if !b.isScarce(s) {
+		return false
+	}
+	budget := b.share.of(memoryBudgetBytes)
+	mayContinue := s.unfinishedBytes <= b.partitionShare()/4 || b.used.HasReserve(&s.dispatch.turns.lag, budget, budget/8)
+	return b.exceededTwice || !mayContinue
 }
 
 func (b *memoryBudget) partitionShare() int {

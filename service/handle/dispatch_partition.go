@@ -21,6 +21,7 @@ type dispatchState struct {
 // addPartition follows the addition of a partition. If handlers from an earlier assignment are still
 // running, new ones wait for them for up to Config.Grace.
 func (d *dispatcher) addPartition(s *partitionState) {
+	d.runQueue.addPartition(s)
 	for _, dropped := range d.stalePartitions[s.tp] {
 		s.dispatch.staleHandlers += dropped.window.Running()
 	}
@@ -43,6 +44,7 @@ func (d *dispatcher) removePartition(s *partitionState) {
 			timer.Stop()
 		}
 	}
+	d.runQueue.removePartition(s)
 	d.keyClaims.releaseKeysOf(s)
 	d.tickers.requestAll() // its failures are no longer reported
 	d.dispatch(time.Now()) // the memory that it held may let other partitions continue

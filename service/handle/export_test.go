@@ -28,7 +28,7 @@ func (s *Stats) MemoryUsage() (bytes, jobs int) {
 	for _, r := range runners {
 		a := r.assignment
 		a.mu.Lock()
-		bytes, jobs = bytes+a.memory.usedBytes, jobs+a.opener.jobBudget.Used()
+		bytes, jobs = bytes+a.memory.used.Total(), jobs+a.opener.jobBudget.Used()
 		a.mu.Unlock()
 	}
 	return bytes, jobs

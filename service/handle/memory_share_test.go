@@ -21,14 +21,16 @@ func shareOf(available, sharers int64) memoryShare {
 
 func TestBuffersShrinkWithTheRunnersShare(t *testing.T) {
 	share := shareOf(512<<20, 2)
-	records, output := memoryBudget{share: share, usedBytes: 16 << 20}, outbox{share: share}
+	records, output := memoryBudget{share: share}, outbox{share: share}
+	s := new(partitionState)
+	records.add(s, 16<<20)
 	output.bytes = 2<<20 - 1
 	records.updateExceededFlags(true)
 	require.False(t, records.isExceeded() || output.isBacklogged())
-	records.usedBytes++
+	records.add(s, 1)
 	output.bytes++
 	records.updateExceededFlags(true)
-	require.True(t, records.isScarce(&partitionState{unfinishedBytes: records.usedBytes}))
+	require.True(t, records.isScarce(s))
 	require.True(t, output.isBacklogged())
 }
 

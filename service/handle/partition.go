@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/turns"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -41,6 +42,7 @@ type partitionState struct {
 	failures        failureState            // workers
 	maintenance     maintenanceState        // maintainer
 	unfinishedBytes int                     // memoryBudget: total size of the unfinished records
+	memoryClaim     turns.Claim             // memoryBudget
 	topicID         string                  // poller: ID of the topic that the records were read from
 	cancelCommit    context.CancelCauseFunc // committer: ends the partition's running ordinary commit, or is nil
 }

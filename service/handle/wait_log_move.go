@@ -156,6 +156,9 @@ func (m *waitLogMover) load(s *partitionState, plan []*backlog.Job) {
 	m.memory.add(s, s.window.Load(time.Now(), plan, read))
 	if at, ok := s.wait.index.NextPlanAt(); !ok || at > time.Now().UnixMilli() {
 		s.wait.log.payloads.Release()
+	} else {
+		waiting := s.window.Status() // the index does not count the jobs that are due
+		s.observeLag(int64(waiting.Open + waiting.Scheduled))
 	}
 	m.dispatcher.resumePartition(s)
 }

@@ -50,29 +50,84 @@ func BenchmarkReadBacklog(b *testing.B) {
 			b.Run(fmt.Sprintf("%v/%d partitions", compression, partitions), func(b *testing.B) {
 				client := samsatest.Start(b, 1).Client()
 				sendBacklog(b, client, partitions, records, compression)
-				all := make([]samsa.TopicPartition, partitions)
-				for i := range all {
-					all[i] = samsa.TopicPartition{Topic: "events", Partition: samsa.PartitionID(i)}
-				}
-				began := cpuTime()
-				for b.Loop() {
-					consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: all})
-					require.NoError(b, err)
-					left := records
-					for _, err := range consumer.Records(b.Context()) {
-						if err != nil {
-							b.Fatal(err)
-						}
-						left--
-						if left == 0 {
-							break
-						}
-					}
-					require.NoError(b, consumer.Close())
-				}
-				b.ReportMetric(float64(cpuTime()-began)/float64(b.N*records), "cpu-ns/rec")
+				measureReads(b, client, partitions, records, 0)
 			})
 		}
+	}
+}
+
+// BenchmarkTurns reads backlogs in the ways that switch most often between partitions or batches.
+//
+//	go test ./internal/test/bench -run - -bench Turns -benchtime 10x
+func BenchmarkTurns(b *testing.B) {
+	const records = 300_000
+	for _, partitions := range []int{1, 16, 64, 1000} {
+		for _, batches := range []string{"full", "single"} {
+			for _, pollSize := range []int{0, 500} {
+				b.Run(fmt.Sprintf("%d partitions/%s batches/poll %d", partitions, batches, pollSize), func(b *testing.B) {
+					client := samsatest.Start(b, 1).Client()
+					if batches == "full" {
+						sendBacklog(b, client, partitions, records, samsa.NoCompression)
+					} else {
+						sendOneByOne(b, client, partitions, records)
+					}
+					measureReads(b, client, partitions, records, pollSize)
+				})
+			}
+		}
+	}
+}
+
+// sendOneByOne is like sendBacklog, but each record is a batch.
+func sendOneByOne(b *testing.B, client *samsa.Client, partitions, n int) {
+	require.NoError(b, client.CreateTopic(b.Context(), samsa.TopicConfig{Name: "events", Partitions: partitions}))
+	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	require.NoError(b, err)
+	value := make([]byte, 100)
+	for i := range n {
+		_, err := producer.Send(b.Context(), samsa.Record{Topic: "events", Partition: samsa.PartitionID(i % partitions), Value: value})
+		require.NoError(b, err)
+	}
+	require.NoError(b, producer.Close())
+}
+
+// measureReads reports the CPU time for which a new consumer reads all events. It uses a loop if pollSize is 0.
+func measureReads(b *testing.B, client *samsa.Client, partitions, records, pollSize int) {
+	all := make([]samsa.TopicPartition, partitions)
+	for i := range all {
+		all[i] = samsa.TopicPartition{Topic: "events", Partition: samsa.PartitionID(i)}
+	}
+	began := cpuTime()
+	for b.Loop() {
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: all})
+		require.NoError(b, err)
+		if pollSize == 0 {
+			loopOver(b, consumer, records)
+		} else {
+			pollAll(b, consumer, records, pollSize)
+		}
+		require.NoError(b, consumer.Close())
+	}
+	b.ReportMetric(float64(cpuTime()-began)/float64(b.N*records), "cpu-ns/rec")
+}
+
+func loopOver(b *testing.B, consumer *samsa.Consumer, records int) {
+	for _, err := range consumer.Records(b.Context()) {
+		if err != nil {
+			b.Fatal(err)
+		}
+		records--
+		if records == 0 {
+			return
+		}
+	}
+}
+
+func pollAll(b *testing.B, consumer *samsa.Consumer, records, pollSize int) {
+	for records > 0 {
+		recs, err := consumer.Poll(b.Context(), pollSize)
+		require.NoError(b, err)
+		records -= len(recs)
 	}
 }
 

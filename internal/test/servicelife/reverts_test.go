@@ -45,7 +45,7 @@ var reverts = []overlay.Bug{
 	{Name: "patterns match the handlers' topics", Rules: "routing",
 		Edits: overlay.Replace("internal/cluster/pattern.go", "case role != topics.Application && c.status", "case false && c.status")},
 	{Name: "paused partitions fill the fetch buffer", Rules: "progress",
-		Edits: overlay.Replace("group/consume/buffer.go", "c.fetch.bufferedBytes = active", "c.fetch.bufferedBytes = active + paused")},
+		Edits: overlay.Replace("group/consume/buffer.go", "if p.paused || p.removed {", "if p.removed {")},
 	{Name: "an altered topic breaks the next start", Rules: "availability",
 		Edits: overlay.Replace("client.go", "c.router.EnsureTopic(ctx, cfg)", "c.CreateTopic(ctx, cfg)")},
 	{Name: "WaitIdle overlooks a running loop body", Rules: "helpers",

@@ -1,0 +1,3 @@
+// Package turns tests how loops, polls and handlers share themselves among partitions, in virtual time.
+// With -v it prints the figures. Package internal/turns has the rule and its model.
+package turns
