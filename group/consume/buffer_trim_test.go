@@ -67,6 +67,7 @@ func TestRedeliveryFetchesTrimmedRecordsAgain(t *testing.T) {
 		p := bufferOf(50, 100)
 		p.lag = c.averageLag.NewLag()
 		p.trimBuffer()
+		require.False(t, c.needsPrefetch(p), "a trimmed batch stays alone in the buffer")
 		c.redeliverFrom(p, from)
 		require.Equal(t, from, p.nextOffset)
 		require.Equal(t, keepsBuffer, len(p.buffer) > 0)

@@ -76,7 +76,7 @@ func TestConcurrentCommitsShareARequest(t *testing.T) {
 					calls.Go(func() {
 						ctx, cancel := context.WithTimeout(t.Context(), call.timeout)
 						defer cancel()
-						errs[i] = c.Commit(ctx, Record{Topic: "a", Partition: partition.PartitionID(call.partition), Record: log.Record{Offset: call.offset}})
+						errs[i] = c.Commit(ctx, recordAt(call.partition, call.offset))
 					})
 					synctest.Wait()
 				}
@@ -88,10 +88,56 @@ func TestConcurrentCommitsShareARequest(t *testing.T) {
 					require.Equal(t, want, f.committedOffset(testPartitionID(n)), "partition %d", n)
 				}
 				require.Len(t, f.commitRequests, tc.requests)
+				for _, req := range f.commitRequests {
+					listed := make(map[partition.ID]bool)
+					for _, p := range req.Partitions {
+						listed[p.ID] = true
+					}
+					require.Len(t, req.Partitions, len(listed), "each partition is listed once")
+				}
 				require.Empty(t, c.commitCalls)
 			})
 		})
 	}
+}
+
+func recordAt(n int, offset log.Offset) Record {
+	return Record{Topic: "a", Partition: partition.PartitionID(n), Record: log.Record{Offset: offset}}
+}
+
+// startCommit returns when the call is in flight or waiting.
+func startCommit(t *testing.T, c *Consumer, rec Record) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- c.Commit(t.Context(), rec) }()
+	synctest.Wait()
+	return result
+}
+
+func TestWaitingCommitKeepsItsPositionAfterSeek(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		c := pollFourPartitions(t, f)
+		first, waiting := startCommit(t, c, recordAt(0, 0)), startCommit(t, c, recordAt(1, 2))
+		require.NoError(t, c.Seek(testTopicPartition(1), 0))
+		require.NoError(t, <-first)
+		require.NoError(t, <-waiting)
+		require.EqualValues(t, 3, f.committedOffset(testPartitionID(1)))
+	})
+}
+
+func TestSharedCommitFailsIfItsPartitionIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := pollFourPartitions(t, newFakeCluster())
+		first, sender := startCommit(t, c, recordAt(0, 0)), startCommit(t, c, recordAt(1, 0))
+		rejected := startCommit(t, c, recordAt(3, 0))
+		require.NoError(t, <-first)
+		synctest.Wait()
+		c.mu.Lock()
+		c.removePartitions([]*partitionState{c.findPartition(testTopicPartition(3))})
+		c.mu.Unlock()
+		require.NoError(t, <-sender)
+		require.ErrorIs(t, <-rejected, ErrNotAssigned)
+	})
 }
 
 // pollFourPartitions returns a consumer with manual commits that has delivered five records of each partition.
@@ -113,5 +159,9 @@ func pollFourPartitions(t *testing.T, f *fakeCluster) *Consumer {
 		require.NoError(t, err)
 		left -= len(recs)
 	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	_, err = c.Poll(ctx, 1) // marks them as processed, which must not affect a manual commit
+	require.ErrorIs(t, err, context.DeadlineExceeded)
 	return c
 }
