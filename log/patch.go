@@ -166,14 +166,26 @@ func (b Batch) Filter(keep func(offset Offset, key []byte) bool) (Batch, error) 
 		return nil, err
 	}
 	s := filteredRecords{maxTimestamp: noTimestamp}
+	runStart, runEnd := 0, 0 // of the latest kept records, which s.records lacks
 	for r, err := range scanRecordMetadata(b, records) {
 		if err != nil {
 			return nil, err
 		}
-		if keep(r.offset, r.key) {
-			s.records, s.maxTimestamp = append(s.records, records[r.startPos:r.endPos]...), max(s.maxTimestamp, r.timestamp)
-			s.keptCount++
+		if !keep(r.offset, r.key) {
+			continue
 		}
+		if r.startPos != runEnd {
+			s.records = append(s.records, records[runStart:runEnd]...)
+			runStart = r.startPos
+		}
+		runEnd = r.endPos
+		s.maxTimestamp = max(s.maxTimestamp, r.timestamp)
+		s.keptCount++
+	}
+	if len(s.records) == 0 {
+		s.records = records[runStart:runEnd:runEnd] // a single run needs no copy
+	} else {
+		s.records = append(s.records, records[runStart:runEnd]...)
 	}
 	if s.droppedCount = b.Count() - s.keptCount; s.keptCount == 0 {
 		return nil, nil

@@ -250,3 +250,26 @@ func TestPatchRefusesWrongInput(t *testing.T) {
 	require.ErrorIs(t, f.log.Patch(ctx, d, nil), log.ErrOpenTransaction)
 	require.Equal(t, []log.DamagedRange{d}, f.findDamage())
 }
+
+func TestFilterCopiesTheAcceptedRecords(t *testing.T) {
+	const records = 5
+	var b log.Builder
+	for i := range records {
+		b.Append(int64(i), nil, []byte{byte(i)}, nil)
+	}
+	for accepted := 1; accepted < 1<<records; accepted++ { // a bit for each offset
+		original := slices.Clone(b.Build())
+		filtered, err := original.Filter(func(offset log.Offset, _ []byte) bool { return accepted&(1<<offset) != 0 })
+		require.NoError(t, err)
+		require.Equal(t, b.Build(), original)
+		clear(original)
+		require.NoError(t, filtered.Check())
+		found := 0
+		for rec, err := range filtered.Records() {
+			require.NoError(t, err)
+			require.Equal(t, []byte{byte(rec.Offset)}, rec.Value)
+			found += 1 << rec.Offset
+		}
+		require.Equal(t, accepted, found)
+	}
+}
