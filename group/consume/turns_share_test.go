@@ -34,6 +34,31 @@ func TestBacklogsSmallerThanPollDoNotDelayLivePartition(t *testing.T) {
 	}
 }
 
+func TestPauseAroundEachPollDecompressesEachBatchOnce(t *testing.T) {
+	shape := backlogShape{20, 2, 100, 500, log.Zstd} // five batches fill the memory
+	synctest.Test(t, func(t *testing.T) {
+		f, all := shape.write()
+		c := newTestConsumer(t, Config{Partitions: all, BufferBytes: 60 << 10}, f)
+		readers := make(map[*log.RecordReader]bool)
+		for left := shape.partitions * shape.batches * shape.records; left > 0; {
+			recs, err := c.Poll(t.Context(), 50)
+			require.NoError(t, err)
+			left -= len(recs)
+			require.NoError(t, c.Pause(all...))
+			c.mu.Lock()
+			for _, p := range c.partitions {
+				if p.reader != nil {
+					readers[p.reader] = true
+				}
+			}
+			c.mu.Unlock()
+			synctest.Wait()
+			require.NoError(t, c.Resume(all...))
+		}
+		require.LessOrEqual(t, len(readers), shape.partitions*shape.batches)
+	})
+}
+
 func TestCompressedBacklogsTakeTurnsWithMemory(t *testing.T) {
 	shape := backlogShape{20, 4, 100, 500, log.Zstd} // five batches fill the memory
 	for _, pollSize := range []int{0, 30} {
