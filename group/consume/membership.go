@@ -20,10 +20,11 @@ import (
 )
 
 // membership is the consumer's group state. It is guarded by the consumer's mu, except for the
-// session pointer, diagnostics and done, which are set only once, and diagnosedHeartbeat.
+// session pointer, diagnostics, drain and done, which are set only once, and diagnosedHeartbeat.
 type membership struct {
-	session                *group.Session // nil without a group
-	diagnostics            func() string  // see SetDiagnostics; may be nil
+	session                *group.Session                     // nil without a group
+	diagnostics            func() string                      // see SetDiagnostics; may be nil
+	drain                  optional.DrainFunc[TopicPartition] // from the context of the first read; may be nil
 	started                bool
 	nextTickAt             time.Time
 	sessionTimeout         time.Duration             // according to the coordinator, because Kafka ignores the member's own
@@ -242,7 +243,11 @@ func (c *Consumer) beginRevoke(ids []partition.ID) {
 			p.revoking = true
 		}
 	}
-	c.enqueueRebalanceJob(func(generation int) { c.revokePartitions(generation, ids) })
+	job := c.revokePartitions
+	if c.membership.drain != nil {
+		job = c.drainPartitions
+	}
+	c.enqueueRebalanceJob(func(generation int) { job(generation, ids) })
 }
 
 // revokePartitions releases partitions. It waits until the application has processed their

@@ -123,6 +123,7 @@ func (c *Consumer) stateForTest() testhook.ConsumerState {
 			pos.Next = int64(p.nextOffset)
 		}
 		s.Positions = append(s.Positions, pos)
+		s.Rebalancing = s.Rebalancing || p.revoking && m.drain != nil // no job runs while it is drained
 	}
 	return s
 }
