@@ -6,11 +6,17 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 )
+
+// consumerCloseTimeout is how long Consumer.Close waits for OnRevoked. It then stops the heartbeats, so a
+// handler that continued could run at the same time as the next owner's.
+const consumerCloseTimeout = 5 * time.Second
 
 // An assignment adds and removes partitions. It knows the order in which the other parts must start, finish
 // and forget their work on one. The consumer's callbacks, drain and close acquire the monitor, and the
@@ -166,11 +172,22 @@ func (a *assignment) rewindPartition(s *partitionState, rec *samsa.Record) (next
 	return next, redelivers
 }
 
-// onRevoked is the consumer's OnRevoked callback. It gives running handlers the grace period to
-// finish, then commits their results as a clean handover.
-func (a *assignment) onRevoked(tps []samsa.TopicPartition) {
+// onRevoking is the consumer's optional.DrainFunc. It starts no more attempts in the partitions, and
+// returns a function that waits for the running ones. The other partitions continue meanwhile.
+func (a *assignment) onRevoking(tps []consume.TopicPartition) (wait func()) {
 	a.mu.Lock()
-	var revoking []*partitionState
+	defer a.mu.Unlock()
+	revoking := a.beginHandover(consume.ConvertPartitions[samsa.TopicPartition](tps))
+	return func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.dispatcher.awaitHandlers(a.cfg.Grace, revoking)
+	}
+}
+
+// beginHandover starts no more attempts in the partitions, and returns those that are not gone. The caller
+// must hold the monitor.
+func (a *assignment) beginHandover(tps []samsa.TopicPartition) (revoking []*partitionState) {
 	for _, tp := range tps {
 		if s := a.partitions[tp]; s != nil {
 			a.setOwnership(s, handingOver)
@@ -178,20 +195,20 @@ func (a *assignment) onRevoked(tps []samsa.TopicPartition) {
 			revoking = append(revoking, s)
 		}
 	}
+	return revoking
+}
+
+// onRevoked is the consumer's OnRevoked callback. It commits the results of the partitions' handlers as a
+// clean handover. No partition gets records meanwhile. Normally, onRevoking or drain has waited for the
+// handlers, but not if the client is closed before Run has returned.
+func (a *assignment) onRevoked(tps []samsa.TopicPartition) {
+	a.mu.Lock()
+	revoking := a.beginHandover(tps)
 	if len(revoking) == 0 {
 		a.mu.Unlock()
 		return
 	}
-	a.dispatcher.awaitHandlers(func() {
-		for _, s := range revoking {
-			s.cancel()
-		}
-	}, func() (attempts int) {
-		for _, s := range revoking {
-			attempts += s.window.Running()
-		}
-		return attempts
-	})
+	a.dispatcher.awaitHandlers(min(a.cfg.Grace, consumerCloseTimeout), slices.DeleteFunc(slices.Clone(revoking), isCanceled))
 	a.mover.awaitWrites(handoverFlushTimeout, revoking)
 	a.outbox.commitOrDiscard(baseCommitTimeout, revoking)
 	for _, s := range revoking {

@@ -62,8 +62,9 @@ type Config struct {
 	Timeout time.Duration
 
 	// Grace is how long running handlers may continue after the context of Run is done or their
-	// partition is revoked. Their contexts are then canceled. Grace must be shorter than
-	// Consumer.RebalanceTimeout.
+	// partition is revoked. Their contexts are then canceled. The partitions that a rebalance takes from
+	// a member start no records until all their handlers have returned, while its other partitions continue.
+	// Grace must be shorter than Consumer.RebalanceTimeout, which must also cover the last commit.
 	//
 	// Zero means 10 s.
 	Grace time.Duration
