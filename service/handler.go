@@ -15,6 +15,10 @@ const (
 	defaultHandlerTimeout = time.Minute
 	maxDefaultGrace       = 10 * time.Second
 
+	// maxGracePercent is the percentage of Config.ShutdownTimeout after which a stop cancels handlers with a
+	// longer Grace, so that they can still commit and leave their group.
+	maxGracePercent = handlersPercent - 5
+
 	// defaultSessionTimeout is how long the partitions of a killed instance stall. It fits three heartbeats
 	// at their usual interval of 3 s, and exceeds Kafka's minimum of 6 s.
 	defaultSessionTimeout = 10 * time.Second
@@ -25,7 +29,7 @@ const (
 // change Group. Without a Consumer.InstanceID, a zero Consumer.SessionTimeout means 10 s.
 //
 // Unless an option changes Grace, a zero StopGrace means a quarter of the ShutdownTimeout. If that has no
-// limit, a running call may use up its Timeout.
+// limit, a running call may use up its Timeout. Otherwise it means Grace, up to 60% of the ShutdownTimeout.
 type HandlerOption func(*handle.Config)
 
 // MaxOutage sets how long a handler's records wait for an outage or a deploy to end. For that long, a record
@@ -109,6 +113,9 @@ func (a *App) handlerConfig(group, topic string, defaults HandlerOption, options
 	apply("option", options...)
 	if cfg.StopGrace == 0 && cfg.Grace == defaultGrace {
 		cfg.StopGrace = a.defaultStopGrace(cfg.Timeout)
+	}
+	if limit := a.shutdownTimeout / 100 * maxGracePercent; cfg.StopGrace == 0 && limit > 0 && cfg.Grace > limit {
+		cfg.StopGrace = limit
 	}
 	if cfg.Consumer.InstanceID == "" { // otherwise the session has to outlast a restart
 		cfg.Consumer.SessionTimeout = cmp.Or(cfg.Consumer.SessionTimeout, defaultSessionTimeout)
