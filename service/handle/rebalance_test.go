@@ -252,7 +252,7 @@ func TestStuckHandlersOfMovingPartitionsGetGraceOnlyOnce(t *testing.T) {
 		j.join("second", j.client)
 		time.Sleep(longGrace - time.Minute - time.Second)
 		j.requireCalls(map[string]int{"first running stuck": 6})
-		time.Sleep(10 * time.Second)
+		time.Sleep(4 * time.Second)
 		j.requireCalls(map[string]int{"first running stuck": 3, "first canceled stuck": 3, "second finished stuck": 3})
 		time.Sleep(longGrace)
 		j.requireOutput("stuck")
