@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/stack"
+	"github.com/samsalog/samsa/internal/diskfull"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/window"
@@ -126,7 +128,14 @@ func (q *partitionQueue) classifyAttemptResult(b *batch, code partition.Code, er
 	case err != nil && code != partition.Denied: // the error of a denial only explains its code
 		return q.inFlightWindow.Lost(&b.inFlightState)
 	}
+	if code == partition.DiskFull && b.failsOnFullDisk() {
+		return window.Refused
+	}
 	return q.inFlightWindow.Answered(&b.inFlightState, code)
+}
+
+func (b *batch) failsOnFullDisk() bool {
+	return slices.ContainsFunc(b.recordContexts, func(c recordContext) bool { return c.ctx.Err() == nil && diskfull.ForbidsRetry(c.ctx) })
 }
 
 // nextBatchToPipeline dispatches a sealed batch for sending alongside those in flight. It returns
