@@ -37,7 +37,7 @@ type waitLog struct {
 	payloads *logread.ReadAhead
 }
 
-// newWaitLogProducer returns the producer for wait logs. It never gives up on a record, because a
+// newWaitLogProducer returns the producer for wait logs. It has no timeout, because a
 // payload with an unknown outcome could not be deleted.
 func newWaitLogProducer(client *samsa.Client) (*samsa.Producer, error) {
 	return client.NewProducer(samsa.ProducerConfig{
@@ -103,7 +103,17 @@ func (l *waitLog) address(entries []samsa.Record) {
 // append writes entries, and returns the offset of each one, or -1 if it was not acknowledged.
 func (l *waitLog) append(ctx context.Context, entries []samsa.Record) ([]samsa.Offset, error) {
 	l.address(entries)
-	sent, err := l.producer.SendAll(ctx, entries)
+	return l.offsetsOf(l.producer.SendAll(ctx, entries))
+}
+
+// appendTogether is like append, but writes all entries in one batch. It returns no offsets if that fails.
+func (l *waitLog) appendTogether(ctx context.Context, entries []samsa.Record) ([]samsa.Offset, error) {
+	l.address(entries)
+	return l.offsetsOf(l.producer.SendTogether(ctx, entries))
+}
+
+// offsetsOf converts the result of a send to that of append.
+func (l *waitLog) offsetsOf(sent []samsa.Record, err error) ([]samsa.Offset, error) {
 	offsets := make([]samsa.Offset, len(sent))
 	for i, rec := range sent {
 		if offsets[i] = rec.Offset; rec.Topic == "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
@@ -95,31 +96,40 @@ func (m *waitLogMover) writeLoop(s *partitionState) {
 	m.mu.notify()
 }
 
-// write performs a write, and returns the arguments for Window.Written. If the log has refused a
-// payload, retryDelay is positive. After an error, the state of the log is unknown.
+// write performs a write, and returns the arguments for Window.Written. If the log has refused an
+// entry, retryDelay is positive. After an error, the state of the log is unknown.
 func (m *waitLogMover) write(s *partitionState, write *window.Write) (offsets []samsa.Offset, retryDelay time.Duration, err error) {
-	log, updates := s.wait.log, len(write.Updates)
-	entries := slices.Grow(write.Updates, len(write.Payloads))
-	for i := range write.Payloads {
-		entries = append(entries, write.Payloads[i].Entry())
-	}
-	offsets, err = log.append(s.wait.ctx, entries)
-	if err == nil {
-		return offsets[updates:], 0, nil
-	}
-	if slices.Contains(offsets[:updates], -1) || errors.Is(err, samsa.ErrOutcomeUnknown) || errors.Is(err, errWaitLogChanged) || s.wait.ctx.Err() != nil {
+	log, entries := s.wait.log, divideWrite(write)
+	offsets, refusal, err := log.store(s.wait.ctx, entries)
+	if err != nil {
 		return nil, 0, err
 	}
+	states, payloads := offsets[:entries.states], offsets[entries.states:]
+	if refusal == nil {
+		return payloads, 0, nil
+	}
+	diskFull := errors.Is(refusal, partition.DiskFull)
+	if slices.Contains(states, -1) {
+		if !diskFull {
+			return nil, 0, refusal
+		}
+		m.mu.Lock()
+		s.wait.stateRefusals++
+		m.mu.Unlock()
+	}
 	retryDelay = waitLogRetryDelay
-	if errors.Is(err, samsa.ErrTooLarge) {
+	switch {
+	case diskFull:
+		retryDelay = waitLogFullDiskDelay
+	case errors.Is(refusal, samsa.ErrTooLarge):
 		if t, _ := log.router.View.TopicByID(log.id.Topic); t.Config.MaxBatchBytes < maxBatchBytes &&
 			m.client.AlterTopic(s.wait.ctx, samsa.TopicConfig{Name: log.topic, MaxBatchBytes: maxBatchBytes}) == nil {
-			return offsets[updates:], 0, nil
+			return payloads, 0, nil
 		}
 		retryDelay = waitLogRefusalDelay
 	}
-	m.opener.warnAboutWaitLog(s, "waiting records not stored; they stay in memory", err)
-	return offsets[updates:], retryDelay, nil
+	m.opener.warnAboutWaitLog(s, "waiting records not stored; they stay in memory", refusal)
+	return payloads, retryDelay, nil
 }
 
 // restartAfterWaitLogFailure makes Run start over from the last commits, because a partition's index may

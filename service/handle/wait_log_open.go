@@ -21,9 +21,10 @@ import (
 )
 
 const (
-	waitLogRetryDelay   = time.Second      // after a transient failure
-	waitLogRefusalDelay = 10 * time.Minute // after a failure that an operator must fix
-	waitLogOpenTimeout  = time.Minute      // for creating a wait topic
+	waitLogRetryDelay    = time.Second      // after a transient failure
+	waitLogFullDiskDelay = 10 * time.Second // after a full disk has refused a write, which may be large
+	waitLogRefusalDelay  = 10 * time.Minute // after a failure that an operator must fix
+	waitLogOpenTimeout   = time.Minute      // for creating a wait topic
 
 	waitLogWarningInterval = 24 * time.Hour
 )
@@ -67,6 +68,8 @@ type waitLogState struct {
 	writing    bool      // a goroutine is opening the log or writing to it
 	refused    bool      // the log exists and may have jobs, but could not be opened
 	storeAfter time.Time // no record is moved to the log before this time, because that has failed
+
+	stateRefusals int // the writes whose state entries a full disk has refused
 }
 
 // An openedWaitLog is a wait log that has been replayed.

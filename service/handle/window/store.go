@@ -165,8 +165,9 @@ func (w *Window) PlanWrite(now time.Time, memoryScarce, updatesOnly bool) *Write
 	return write
 }
 
-// Written reports that all updates of a write are durable. offsets has the offset of each payload,
-// or -1 if the log has refused it. Written returns the sum of Item.Bytes that has left memory.
+// Written reports that all tombstones of a write are durable, and so are its state entries unless the disk is
+// full. offsets has the offset of each payload, or -1 if the log has refused it. Written returns the sum of
+// Item.Bytes that has left memory.
 func (w *Window) Written(now time.Time, write *Write, offsets []samsa.Offset) (freed int) {
 	w.followClock(now)
 	l := &w.waitLog

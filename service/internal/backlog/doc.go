@@ -32,6 +32,11 @@
 // If a job has output, its tombstones are written in the transaction that commits the output and the
 // position. A former owner's transaction is aborted, so those never take effect alone.
 //
+// # Full disks
+//
+// A full disk accepts only tombstones and commits. A record whose payload it refuses stays in memory, and the
+// commit lists it. A refused state entry is not repeated, so the next owner finds an older state of the job.
+//
 // # Commits without a checkpoint
 //
 // An offset reset, or a member that does not know the wait log, commits no checkpoint. The offset of
