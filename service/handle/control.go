@@ -48,9 +48,13 @@ func (c *jobController) execute(ctx context.Context, req control.Message) (outco
 	var search *backlog.Search
 	for began := time.Now(); ctx.Err() == nil; {
 		var err error
+		refusals := c.stateRefusals(s)
 		switch outcome = c.apply(s, req, search); outcome {
 		case control.InTime, control.Started:
 			if !c.committer.awaitCommit(ctx, s) {
+				return control.Unknown
+			}
+			if req.Kind == control.RunNow && c.stateRefusals(s) != refusals { // the next owner may not know of the change
 				return control.Unknown
 			}
 			return outcome
@@ -70,6 +74,12 @@ func (c *jobController) execute(ctx context.Context, req control.Message) (outco
 		}
 	}
 	return control.Busy
+}
+
+func (c *jobController) stateRefusals(s *partitionState) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return s.wait.stateRefusals
 }
 
 // apply makes one attempt to change a job in its window.
