@@ -26,6 +26,7 @@ var (
 	errNoWaitLog      = errors.New("the wait topic does not exist, or lacks the partition")
 	errBadWaitTopic   = errors.New("the wait topic must be compacted, without CompactAndDelete")
 	errWaitLogChanged = errors.New("the wait topic was deleted")
+	errWaitLogNoSpace = errors.New("a full disk has no space to create the wait topic's partition")
 )
 
 // A waitLog is one partition of a wait topic; see package backlog.
@@ -91,6 +92,18 @@ func (w *waitLogOpener) createWaitLog(ctx context.Context, source samsa.TopicPar
 func (l *waitLog) exists() bool {
 	_, ok := l.router.View.TopicByID(l.id.Topic)
 	return ok
+}
+
+// awaitsSpace reports whether the log's leader has no replica to serve, and its disk is full.
+func (l *waitLog) awaitsSpace(ctx context.Context) bool {
+	state, _ := l.router.View.State(l.id)
+	if leader, _ := l.router.View.Broker(state.Leader); !leader.Full {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, waitLogOpenTimeout)
+	defer cancel()
+	resp, err := l.router.Info(ctx, state.Leader, partition.InfoRequest{ID: l.id})
+	return err == nil && resp.Code == partition.NotLeader
 }
 
 // address sets the topic and partition of entries.

@@ -84,7 +84,7 @@ type openedWaitLog struct {
 // isRefusal reports whether err keeps this client from using a wait log or transactions until an operator acts.
 func isRefusal(err error) bool {
 	return errors.Is(err, samsa.ErrDenied) || errors.Is(err, errBadWaitTopic) || errors.Is(err, samsa.ErrUnsupported) || errors.Is(err, samsa.ErrInvalidTopic) ||
-		errors.Is(err, partition.TooManyPartitions)
+		errors.Is(err, partition.TooManyPartitions) || errors.Is(err, errWaitLogNoSpace)
 }
 
 // beginRestore pauses a new partition, and replays its wait log in the background. The caller must hold
@@ -122,6 +122,9 @@ func (w *waitLogOpener) restore(s *partitionState) error {
 		}
 		w.reportDeletedWaitLog(s, c.Checkpoint)
 		c = c.WithoutWaitLog()
+	}
+	if err == nil && c.Checkpoint == nil && log.awaitsSpace(s.wait.ctx) { // the commit does not rely on the log
+		err = errWaitLogNoSpace
 	}
 	var opened *openedWaitLog
 	if err == nil && c.Offset < 0 {
