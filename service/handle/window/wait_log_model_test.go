@@ -17,7 +17,7 @@ import (
 )
 
 // A queueModel runs the owners of one partition against a wait log, in random steps. Owners crash,
-// write after their time, or do not know the wait log. The log refuses payloads and is compacted.
+// write after their time, or do not know the wait log. The log refuses payloads and states, and is compacted.
 type queueModel struct {
 	*testing.T
 	rand                        *rand.Rand
@@ -243,8 +243,12 @@ func (m *queueModel) write() {
 		}
 		return
 	}
-	m.append(o.write.Updates...)
 	offsets, refusing := make([]samsa.Offset, len(o.write.Payloads)), m.oneIn(10)
+	for _, e := range o.write.Updates {
+		if e.Value == nil || !refusing || !m.crashes { // a full disk loses attempts, as a crash does
+			m.append(e)
+		}
+	}
 	for i := range offsets {
 		if offsets[i] = m.logEnd; refusing && m.oneIn(5) {
 			offsets[i] = -1

@@ -139,6 +139,18 @@ func (c *cluster) crashBroker(m *machine) {
 	require.NoError(c.t, m.broker.Ready(c.t.Context()))
 }
 
+// fillDiskFor leaves space for commits and tombstones, but not for the other entries of a wait topic. Other
+// topics accept records until the broker next queries the free space.
+func (c *cluster) fillDiskFor(d time.Duration) {
+	const freeBytes = 27 << 20 // a broker keeps 32 MiB free, of which jobs may use 4 and commits 8
+	disk := c.machines[0].disk
+	disk.Limit(disk.Used() + freeBytes)
+	c.background.Go(func() {
+		time.Sleep(d)
+		disk.Limit(-1)
+	})
+}
+
 func (c *cluster) produce(recs ...samsa.Record) {
 	p, err := c.broker.Client().NewProducer(samsa.ProducerConfig{})
 	require.NoError(c.t, err)

@@ -1,8 +1,8 @@
 // Package model tests that the output of handlers becomes visible exactly once (I25). It has only tests.
 //
 // A group of single and batch handlers works on records that succeed, fail for a while, wait long, are
-// scheduled, or never succeed. Meanwhile members are killed, stopped and cut off, a broker crashes or
-// denies writes, and requests are lost and arrive late. The rules are:
+// scheduled, or never succeed. Meanwhile members are killed, stopped and cut off, a broker crashes,
+// denies writes or has a full disk, and requests are lost and arrive late. The rules are:
 //
 //	once     each record that has output has that of exactly one handler call
 //	failed   no output of a failed call is visible

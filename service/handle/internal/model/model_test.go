@@ -54,7 +54,8 @@ type model struct {
 	running [3]*member
 	calm    atomic.Bool // the faults have ended
 
-	hasState bool
+	hasState  bool
+	fillsDisk bool
 
 	mu     sync.Mutex // guards the fields below
 	inputs []input
@@ -64,6 +65,19 @@ type model struct {
 func TestModel(t *testing.T) {
 	sample.Seeds(t, 0, sample.Of(20), func(t *testing.T, seed uint64) {
 		withCluster(t, 3, func(c *cluster) { (&model{cluster: c, seed: seed, rand: rand.New(rand.NewPCG(seed, 0))}).run() })
+	})
+}
+
+func TestFullDiskModel(t *testing.T) {
+	sample.Seeds(t, 0, sample.Of(10), func(t *testing.T, seed uint64) {
+		withCluster(t, 3, func(c *cluster) {
+			m := &model{cluster: c, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), hasState: seed%2 == 1, fillsDisk: true}
+			if m.hasState {
+				m.runWithState()
+			} else {
+				m.run()
+			}
+		})
 	})
 }
 
@@ -107,6 +121,9 @@ func (m *model) addInputs() {
 	}
 	m.mu.Unlock()
 	m.produce(recs...)
+	if m.fillsDisk && m.rand.IntN(3) == 0 {
+		m.fillDiskFor(m.upTo(40 * time.Second))
+	}
 }
 
 // handle is the handler of all members. It sends its output before it knows its results.
