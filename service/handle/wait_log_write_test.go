@@ -2,10 +2,12 @@ package handle
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
@@ -30,4 +32,31 @@ func TestOnlySmallMixedWritesShareABatch(t *testing.T) {
 	require.False(t, waitLogWrite{tombstones: entries(1), others: entries(waitLogBatchBytes)}.canShareBatch())
 	require.False(t, waitLogWrite{tombstones: entries(1)}.canShareBatch())
 	require.False(t, waitLogWrite{others: entries(1)}.canShareBatch())
+}
+
+// Otherwise the tombstone of a record's earlier copy would delete its new one.
+func TestStoreWritesTombstonesBeforePayloads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broker, err := samsa.Open(t.Context(), samsa.Config{})
+		require.NoError(t, err)
+		defer broker.Close()
+		client := broker.Client()
+		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "wait", Compact: true}))
+		l := &waitLog{router: unexported.Router(client), topic: "wait"}
+		l.id, err = l.router.ResolvePartition(t.Context(), l.topic, 0)
+		require.NoError(t, err)
+		l.producer, err = newWaitLogProducer(client)
+		require.NoError(t, err)
+		defer l.producer.Close()
+
+		for i, size := range []int{1, waitLogBatchBytes} {
+			offsets, refusal, err := l.store(t.Context(), waitLogWrite{
+				tombstones: []samsa.Record{{Key: []byte("k")}},
+				others:     []samsa.Record{{Key: []byte("k"), Value: make([]byte, size)}},
+			})
+			require.NoError(t, err)
+			require.NoError(t, refusal)
+			require.Equal(t, []samsa.Offset{samsa.Offset(2*i + 1)}, offsets)
+		}
+	})
 }

@@ -326,12 +326,13 @@ func TestUnwrittenDeadLetterHoldsOnlyTheCommit(t *testing.T) {
 }
 
 func TestRunNowIsNotConfirmedOnFullDisk(t *testing.T) {
-	withQueue(t, limitDisk, func(q *queue) {
+	withQueue(t, func(*host) {}, func(q *queue) {
 		q.down.Store(false)
 		require.True(q.t, q.enqueue(2, 100, samsa.NotBefore(time.Now().Add(24*time.Hour))))
 		q.startHandlers()
 		time.Sleep(time.Minute)
-		q.fillWithBallast()
+		// That is too little for a state entry. The requests still fit, until the broker next queries the free space.
+		q.disk.Limit(q.disk.Used() + 27<<20)
 		_, err := jobs.RunNow(q.ctx(), q.client, "mail", "jobs/0@0")
 		require.ErrorIs(q.t, err, samsa.ErrOutcomeUnknown)
 		inTime, err := jobs.Cancel(q.ctx(), q.client, "mail", "jobs/0@1")

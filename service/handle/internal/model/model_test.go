@@ -69,7 +69,7 @@ func TestModel(t *testing.T) {
 }
 
 func TestFullDiskModel(t *testing.T) {
-	sample.Seeds(t, 0, sample.Of(10), func(t *testing.T, seed uint64) {
+	sample.Seeds(t, 0, sample.Of(20), func(t *testing.T, seed uint64) {
 		withCluster(t, 3, func(c *cluster) {
 			m := &model{cluster: c, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), hasState: seed%2 == 1, fillsDisk: true}
 			if m.hasState {
