@@ -25,6 +25,7 @@ type queue struct {
 	*host
 	down     atomic.Bool
 	keys     int
+	callTime time.Duration
 	rejected samsa.Offset // this record is a dead letter
 	sent     samsa.Offset // the end of the topic
 
@@ -37,7 +38,7 @@ type queue struct {
 
 func withQueue(t *testing.T, configure func(*host), test func(*queue)) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &queue{host: newHost(t), keys: 20, rejected: -1}
+		q := &queue{host: newHost(t), callTime: 50 * time.Millisecond, keys: 20, rejected: -1}
 		q.attempted = make(map[samsa.Offset]bool)
 		q.successes = make(map[samsa.Offset]int)
 		q.latest = make(map[string]samsa.Offset)
@@ -51,7 +52,7 @@ func withQueue(t *testing.T, configure func(*host), test func(*queue)) {
 func limitDisk(h *host) { h.cfg.DiskLimit = 16 << 20 }
 
 func (q *queue) handle(_ context.Context, rec samsa.Record) error {
-	time.Sleep(50 * time.Millisecond)
+	time.Sleep(q.callTime)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.attempted[rec.Offset] = true
@@ -234,18 +235,24 @@ func TestHandlersDrainQueueOnDiskWithoutAFreeByte(t *testing.T) {
 
 func TestHandlersLoseNoRecordInCrashesOnFullDisk(t *testing.T) {
 	withQueue(t, limitDisk, func(q *queue) {
+		q.callTime = 700 * time.Millisecond
 		stop := q.storeSomeAndFill()
-		for round := range 8 {
-			q.down.Store(round < 2)
-			time.Sleep(time.Minute + time.Duration(round)*70*time.Millisecond)
+		for round := range 6 {
+			if round < 2 {
+				time.Sleep(time.Minute)
+			} else {
+				q.down.Store(false)
+				q.awaitNextCommit()
+			}
+			time.Sleep(time.Duration(round) * 170 * time.Millisecond)
 			q.restart() // the member cannot commit any more
 			_ = stop()
 			commit := q.committed()
+			require.Less(q.t, commit, q.sent, "the crash interrupts the work")
 			for offset := range commit {
 				require.Positive(q.t, q.successes[offset], "the commit %d has passed offset %d", commit, offset)
 			}
-			_, err := q.client.Topic("jobs").Partition(0).DeleteBefore(q.ctx(), commit)
-			require.NoError(q.t, err)
+			require.False(q.t, q.enqueue(1, valueBytes), "the disk is full")
 			stop = q.startHandlers()
 		}
 		time.Sleep(5 * time.Minute)
@@ -256,6 +263,13 @@ func TestHandlersLoseNoRecordInCrashesOnFullDisk(t *testing.T) {
 			require.GreaterOrEqual(q.t, latest, q.sent-samsa.Offset(q.keys), "key %s ends with its last record", key)
 		}
 	})
+}
+
+func (q *queue) awaitNextCommit() {
+	deadline := time.Now().Add(3 * time.Minute)
+	for before := q.committed(); q.committed() == before; time.Sleep(time.Second) {
+		require.True(q.t, time.Now().Before(deadline), "the commit stays at %d", before)
+	}
 }
 
 // fillWithBallast fills the disk, including the space for waiting records, with other topics.

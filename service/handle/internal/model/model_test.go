@@ -122,7 +122,7 @@ func (m *model) addInputs() {
 	m.mu.Unlock()
 	m.produce(recs...)
 	if m.fillsDisk && m.rand.IntN(3) == 0 {
-		m.fillDiskFor(m.upTo(40 * time.Second))
+		m.fillDiskFor(m.upTo(25 * time.Second)) // less than the timeout of the next inputs
 	}
 }
 
