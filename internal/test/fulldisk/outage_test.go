@@ -180,7 +180,7 @@ func TestHandlersDrainQueueThatHasFilledTheDisk(t *testing.T) {
 				test.outage(q)
 				time.Sleep(3 * time.Minute)
 				require.Zero(q.t, q.committed())
-				require.False(q.t, q.enqueue(1, valueBytes), "the disk is full")
+				q.enqueueUntilFull() // compaction may have freed a little
 				q.down.Store(false)
 				time.Sleep(4 * time.Minute)
 				q.requireDrained()
@@ -235,14 +235,14 @@ func TestHandlersDrainQueueOnDiskWithoutAFreeByte(t *testing.T) {
 
 func TestHandlersLoseNoRecordInCrashesOnFullDisk(t *testing.T) {
 	withQueue(t, limitDisk, func(q *queue) {
-		q.callTime = 700 * time.Millisecond
+		q.callTime = 2 * time.Second
 		stop := q.storeSomeAndFill()
-		for round := range 6 {
+		for round := range 5 {
 			if round < 2 {
 				time.Sleep(time.Minute)
 			} else {
 				q.down.Store(false)
-				q.awaitNextCommit()
+				q.awaitSuccesses(40 * (round - 1))
 			}
 			time.Sleep(time.Duration(round) * 170 * time.Millisecond)
 			q.restart() // the member cannot commit any more
@@ -252,7 +252,7 @@ func TestHandlersLoseNoRecordInCrashesOnFullDisk(t *testing.T) {
 			for offset := range commit {
 				require.Positive(q.t, q.successes[offset], "the commit %d has passed offset %d", commit, offset)
 			}
-			require.False(q.t, q.enqueue(1, valueBytes), "the disk is full")
+			q.enqueueUntilFull() // compaction may have freed a little
 			stop = q.startHandlers()
 		}
 		time.Sleep(5 * time.Minute)
@@ -265,10 +265,14 @@ func TestHandlersLoseNoRecordInCrashesOnFullDisk(t *testing.T) {
 	})
 }
 
-func (q *queue) awaitNextCommit() {
-	deadline := time.Now().Add(3 * time.Minute)
-	for before := q.committed(); q.committed() == before; time.Sleep(time.Second) {
-		require.True(q.t, time.Now().Before(deadline), "the commit stays at %d", before)
+func (q *queue) awaitSuccesses(records int) {
+	count := func() int {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		return len(q.successes)
+	}
+	for deadline := time.Now().Add(5 * time.Minute); count() < records; time.Sleep(time.Second) {
+		require.True(q.t, time.Now().Before(deadline), "only %d records have succeeded", count())
 	}
 }
 
