@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/diskfull"
 	"github.com/samsalog/samsa/internal/base/stack"
-	"github.com/samsalog/samsa/internal/diskfull"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/window"

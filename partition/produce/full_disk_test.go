@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/diskfull"
+	"github.com/samsalog/samsa/internal/base/diskfull"
 	"github.com/samsalog/samsa/partition"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/diskfull"
+	"github.com/samsalog/samsa/internal/base/diskfull"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
