@@ -26,6 +26,7 @@ var (
 	errNoWaitLog      = errors.New("the wait topic does not exist, or lacks the partition")
 	errBadWaitTopic   = errors.New("the wait topic must be compacted, without CompactAndDelete")
 	errWaitLogChanged = errors.New("the wait topic was deleted")
+	errWaitLogNoSpace = errors.New("a full disk has no space to create the wait topic's partition")
 )
 
 // A waitLog is one partition of a wait topic; see package backlog.
@@ -37,7 +38,7 @@ type waitLog struct {
 	payloads *logread.ReadAhead
 }
 
-// newWaitLogProducer returns the producer for wait logs. It never gives up on a record, because a
+// newWaitLogProducer returns the producer for wait logs. It has no timeout, because a
 // payload with an unknown outcome could not be deleted.
 func newWaitLogProducer(client *samsa.Client) (*samsa.Producer, error) {
 	return client.NewProducer(samsa.ProducerConfig{
@@ -93,6 +94,18 @@ func (l *waitLog) exists() bool {
 	return ok
 }
 
+// awaitsSpace reports whether the log's leader has no replica to serve, and its disk is full.
+func (l *waitLog) awaitsSpace(ctx context.Context) bool {
+	state, _ := l.router.View.State(l.id)
+	if leader, _ := l.router.View.Broker(state.Leader); !leader.Full {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, waitLogOpenTimeout)
+	defer cancel()
+	resp, err := l.router.Info(ctx, state.Leader, partition.InfoRequest{ID: l.id})
+	return err == nil && resp.Code == partition.NotLeader
+}
+
 // address sets the topic and partition of entries.
 func (l *waitLog) address(entries []samsa.Record) {
 	for i := range entries {
@@ -103,7 +116,17 @@ func (l *waitLog) address(entries []samsa.Record) {
 // append writes entries, and returns the offset of each one, or -1 if it was not acknowledged.
 func (l *waitLog) append(ctx context.Context, entries []samsa.Record) ([]samsa.Offset, error) {
 	l.address(entries)
-	sent, err := l.producer.SendAll(ctx, entries)
+	return l.offsetsOf(l.producer.SendAll(ctx, entries))
+}
+
+// appendTogether is like append, but writes all entries in one batch. It returns no offsets if that fails.
+func (l *waitLog) appendTogether(ctx context.Context, entries []samsa.Record) ([]samsa.Offset, error) {
+	l.address(entries)
+	return l.offsetsOf(l.producer.SendTogether(ctx, entries))
+}
+
+// offsetsOf converts the result of a send to that of append.
+func (l *waitLog) offsetsOf(sent []samsa.Record, err error) ([]samsa.Offset, error) {
 	offsets := make([]samsa.Offset, len(sent))
 	for i, rec := range sent {
 		if offsets[i] = rec.Offset; rec.Topic == "" {

@@ -21,9 +21,10 @@ import (
 )
 
 const (
-	waitLogRetryDelay   = time.Second      // after a transient failure
-	waitLogRefusalDelay = 10 * time.Minute // after a failure that an operator must fix
-	waitLogOpenTimeout  = time.Minute      // for creating a wait topic
+	waitLogRetryDelay    = time.Second      // after a transient failure
+	waitLogFullDiskDelay = 10 * time.Second // after a full disk has refused a write, which may be large
+	waitLogRefusalDelay  = 10 * time.Minute // after a failure that an operator must fix
+	waitLogOpenTimeout   = time.Minute      // for creating a wait topic
 
 	waitLogWarningInterval = 24 * time.Hour
 )
@@ -67,6 +68,8 @@ type waitLogState struct {
 	writing    bool      // a goroutine is opening the log or writing to it
 	refused    bool      // the log exists and may have jobs, but could not be opened
 	storeAfter time.Time // no record is moved to the log before this time, because that has failed
+
+	stateRefusals int // the writes whose state entries a full disk has refused
 }
 
 // An openedWaitLog is a wait log that has been replayed.
@@ -81,7 +84,7 @@ type openedWaitLog struct {
 // isRefusal reports whether err keeps this client from using a wait log or transactions until an operator acts.
 func isRefusal(err error) bool {
 	return errors.Is(err, samsa.ErrDenied) || errors.Is(err, errBadWaitTopic) || errors.Is(err, samsa.ErrUnsupported) || errors.Is(err, samsa.ErrInvalidTopic) ||
-		errors.Is(err, partition.TooManyPartitions)
+		errors.Is(err, partition.TooManyPartitions) || errors.Is(err, errWaitLogNoSpace)
 }
 
 // beginRestore pauses a new partition, and replays its wait log in the background. The caller must hold
@@ -119,6 +122,9 @@ func (w *waitLogOpener) restore(s *partitionState) error {
 		}
 		w.reportDeletedWaitLog(s, c.Checkpoint)
 		c = c.WithoutWaitLog()
+	}
+	if err == nil && c.Checkpoint == nil && log.awaitsSpace(s.wait.ctx) { // the commit does not rely on the log
+		err = errWaitLogNoSpace
 	}
 	var opened *openedWaitLog
 	if err == nil && c.Offset < 0 {
