@@ -24,8 +24,8 @@ type partitionQueue struct {
 	topic    *topic
 	id       partition.ID
 
-	account         budgetAccount // guarded by the budget's mutex
-	skippedBySticky atomic.Bool   // the partition was unavailable at the topic's last refresh
+	account          budgetAccount // guarded by the budget's mutex
+	skippedByKeyless atomic.Bool   // the partition was unavailable at the topic's last refresh
 
 	mu                        sync.Mutex // guards the fields below; never held while blocking
 	hasSender                 bool

@@ -79,6 +79,9 @@ func (p *Producer) leadingRecordsForOnePartition(ctx context.Context, recs []Rec
 		if rec.Topic != recs[0].Topic {
 			break
 		}
+		if i > 0 && isSpread(rec) && len(*t.queues.Load()) > 1 { // its partition must be picked only once
+			break
+		}
 		if rec.Timestamp == Now {
 			rec.Timestamp = now
 		}

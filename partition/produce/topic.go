@@ -28,6 +28,7 @@ type topic struct {
 	timestampCheck  atomic.Pointer[timestampCheck]    // replaced when the topic's limits change
 	queues          atomic.Pointer[[]*partitionQueue] // indexed by partition; replaced when partitions are added
 	stickyPartition atomic.Int32                      // current partition for records without a key
+	spreadPartition atomic.Int32                      // next partition, modulo their number, for records that are spread
 	refreshedFor    atomic.Pointer[atomic.Bool]       // topicIndex.stale before the latest lookup
 }
 
@@ -59,30 +60,6 @@ func (d *topicIndex) withTopic(name string, t *topic) *topicIndex {
 	return &topicIndex{all, name, t, d.stale}
 }
 
-// advanceStickyPartition moves the sticky partition on to the next one if it is currently from. It
-// is called when the batch of from is full or dispatched.
-func (t *topic) advanceStickyPartition(from partition.PartitionID) {
-	next := (int(from) + 1) % len(*t.queues.Load())
-	t.stickyPartition.CompareAndSwap(int32(from), int32(next))
-}
-
-// availableStickyPartition returns the sticky partition, after it has moved that past unavailable
-// partitions. If all are unavailable, none is skipped.
-func (t *topic) availableStickyPartition(queues []*partitionQueue) partition.PartitionID {
-	sticky := t.stickyPartition.Load()
-	first := min(int(sticky), len(queues)-1) // t may have more partitions than queues by now
-	if !queues[first].skippedBySticky.Load() {
-		return partition.PartitionID(first)
-	}
-	for i := 1; i < len(queues); i++ {
-		if next := (first + i) % len(queues); !queues[next].skippedBySticky.Load() {
-			t.stickyPartition.CompareAndSwap(sticky, int32(next))
-			return partition.PartitionID(next)
-		}
-	}
-	return partition.PartitionID(first)
-}
-
 // maxRecordSize returns the size of the largest record that the topic accepts.
 func (t *topic) maxRecordSize() int {
 	if t.limitUnknown.Load() {
@@ -106,7 +83,11 @@ func (p *Producer) topicForRecord(ctx context.Context, rec *Record, wait missing
 	if t == nil || p.usesManualPartitioner && int(rec.Partition) >= len(*t.queues.Load()) {
 		var err error
 		if t, err = p.lookUpTopic(ctx, rec.Topic, wait); err != nil {
-			return nil, &Error{Topic: rec.Topic, Partition: rec.Partition, Err: err}
+			failure := &Error{Topic: rec.Topic, Partition: rec.Partition, Err: err}
+			if isSpread(rec) {
+				failure.Partition = 0 // as for any other record that names none
+			}
+			return nil, failure
 		}
 	}
 	return t, nil
@@ -117,6 +98,8 @@ func (p *Producer) topicForRecord(ctx context.Context, rec *Record, wait missing
 func (p *Producer) pickQueue(t *topic, queues []*partitionQueue, rec *Record) (_ *partitionQueue, decided bool, err error) {
 	var part partition.PartitionID
 	switch {
+	case isSpread(rec) && (p.usesKeyPartitioner || p.usesManualPartitioner):
+		part, decided = t.takeSpreadPartition(queues), true
 	case p.usesKeyPartitioner:
 		part, decided = t.keyHash.Partition(rec.Key, len(queues))
 	case p.usesManualPartitioner:
@@ -176,7 +159,7 @@ func (t *topic) applyMetadata(p *Producer, found Topic) {
 	t.limitUnknown.Store(found.MaxBatchBytes < 0)
 	t.addQueues(p, found.Partitions)
 	for _, q := range *t.queues.Load() {
-		q.skippedBySticky.Store(q.isUnavailableInMetadata())
+		q.skippedByKeyless.Store(q.isUnavailableInMetadata())
 	}
 }
 
@@ -184,6 +167,7 @@ func (p *Producer) newTopic(name string, found Topic) *topic {
 	t := &topic{name: name, id: found.ID, counts: p.cfg.Counts.topics.At(name, Other), keyHash: found.KeyHash}
 	t.queues.Store(new([]*partitionQueue))
 	t.stickyPartition.Store(int32(p.cfg.First % uint32(found.Partitions)))
+	t.spreadPartition.Store(t.stickyPartition.Load())
 	return t
 }
 
