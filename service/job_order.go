@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/spread"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/scheduler"
@@ -16,6 +17,9 @@ const undeliveredJobsDelay = time.Second
 // sendPlain sends a record that is no job to a declared topic. In a handler, it stays behind the jobs of its key that have no due
 // time. Elsewhere, their Send has waited for the delivery.
 func (a *App) sendPlain(ctx context.Context, rec samsa.Record) error {
+	if rec.Key == nil {
+		rec.Partition = spread.Partition
+	}
 	if rec.Key == nil || !a.inHandler(ctx) {
 		return a.send(ctx, rec)
 	}

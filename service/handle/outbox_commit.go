@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/spread"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
@@ -267,9 +267,7 @@ func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 	if c.outbox.isDiscarded(t) {
 		return errOutputDiscarded
 	}
-	router, turn := unexported.Router(c.client), rand.Int()
-	forKeyless := func(topic partition.Topic) samsa.PartitionID { return router.PartitionForKeyless(topic, turn) }
-	if err := assignPartitions(t.records, router.View.Topic, forKeyless); err != nil {
+	if err := assignPartitions(t.records, unexported.Router(c.client).View.Topic); err != nil {
 		return err
 	}
 	if err := tx.Send(t.records...); err != nil {
@@ -296,8 +294,8 @@ func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 }
 
 // assignPartitions does the work of samsa.ByKey, which the transactor cannot use because tombstones name
-// their partitions. The records of a topic that have no key go to one partition, which forKeyless selects.
-func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Topic, bool), forKeyless func(partition.Topic) samsa.PartitionID) error {
+// their partitions. It leaves the records without a key for the transactor to spread.
+func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Topic, bool)) error {
 	var topic partition.Topic
 	for i := range recs {
 		rec := &recs[i]
@@ -308,7 +306,7 @@ func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Top
 		}
 		var keyed bool
 		if rec.Partition, keyed = topic.Config.KeyHash.Partition(rec.Key, len(topic.Partitions)); !keyed {
-			rec.Partition = forKeyless(topic)
+			rec.Partition = spread.Partition
 		}
 	}
 	return nil

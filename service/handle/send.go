@@ -29,10 +29,10 @@ var (
 // progress, so readers see it exactly once, whatever crashes. If the handler fails, its output is
 // discarded. The handler itself may still run more than once.
 //
-// Send copies the records and does not wait for them to be stored. Their partitions are chosen as by
-// [samsa.ByKey]. Each partition receives them in the order in which their handlers returned, and those
-// of one handler in the order of its calls. Send is safe for concurrent use until the handler returns,
-// and fails with [samsa.ErrClosed] afterwards.
+// Send copies the records and does not wait for them to be stored. A key selects the partition as with
+// [samsa.ByKey], and records without one go to the available partitions in rotation. Each partition receives
+// its records in the order in which their handlers returned, and those of one handler in the order of its calls.
+// Send is safe for concurrent use until the handler returns, and fails with [samsa.ErrClosed] afterwards.
 //
 // To read the output of earlier records, call [samsa.Table.Sync] with the handler's context. It waits
 // until that output is committed, and so do [samsa.Partition.Bounds] and [samsa.Partition.Range]. For a

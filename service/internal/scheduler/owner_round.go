@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/spread"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
@@ -174,7 +175,9 @@ func (o *owner) commit(ctx context.Context, r *jobtable.Round) error {
 	checkpoint.Commands, checkpoint.RoundStart = o.cursor, o.nextEntry
 	recs := make([]samsa.Record, 0, len(r.Deliveries)+len(r.Writes)+1)
 	for _, e := range r.Deliveries {
-		recs = append(recs, deliveryOf(o.topic, e.ID, e.Payload))
+		rec := deliveryOf(o.topic, e.ID, e.Payload)
+		rec.Partition = spread.Partition // a key takes precedence
+		recs = append(recs, rec)
 	}
 	for i, w := range r.Writes {
 		rec := samsa.Record{Topic: o.table, Key: r.Writes[i].Key[:]}
