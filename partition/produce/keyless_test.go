@@ -31,27 +31,25 @@ func sendManyAndFlush(t *testing.T, p *Producer, recs []Record) (runs int) {
 }
 
 func TestSendManySpreadsEachTopicInRotation(t *testing.T) {
-	for name, partitioner := range map[string]partition.Partitioner{"ByKey": partition.ByKey, "Manual": partition.Manual} {
-		for _, topics := range [][]string{{"a"}, {"a", "b"}} {
-			t.Run(fmt.Sprint(name, topics), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					f := newFakeCluster()
-					f.partitions = 4
-					var recs []Record
-					for n := range 8 {
-						for _, topic := range topics {
-							recs = append(recs, spreadRecord(topic, n))
-						}
-					}
-					sendManyAndFlush(t, startProducer(t, Config{Partitioner: partitioner, First: 5}, f), recs)
+	for _, topics := range [][]string{{"a"}, {"a", "b"}} {
+		t.Run(fmt.Sprint(topics), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeCluster()
+				f.partitions = 4
+				var recs []Record
+				for n := range 8 {
 					for _, topic := range topics {
-						for part, want := range [][]string{{"3", "7"}, {"0", "4"}, {"1", "5"}, {"2", "6"}} {
-							require.Equal(t, want, f.partitionValues(topic, partition.PartitionID(part)))
-						}
+						recs = append(recs, spreadRecord(topic, n))
 					}
-				})
+				}
+				sendManyAndFlush(t, startProducer(t, Config{First: 5}, f), recs)
+				for _, topic := range topics {
+					for part, want := range [][]string{{"3", "7"}, {"0", "4"}, {"1", "5"}, {"2", "6"}} {
+						require.Equal(t, want, f.partitionValues(topic, partition.PartitionID(part)))
+					}
+				}
 			})
-		}
+		})
 	}
 }
 

@@ -98,7 +98,7 @@ func (p *Producer) topicForRecord(ctx context.Context, rec *Record, wait missing
 func (p *Producer) pickQueue(t *topic, queues []*partitionQueue, rec *Record) (_ *partitionQueue, decided bool, err error) {
 	var part partition.PartitionID
 	switch {
-	case isSpread(rec) && (p.usesKeyPartitioner || p.usesManualPartitioner):
+	case p.usesKeyPartitioner && isSpread(rec):
 		part, decided = t.takeSpreadPartition(queues), true
 	case p.usesKeyPartitioner:
 		part, decided = t.keyHash.Partition(rec.Key, len(queues))

@@ -48,8 +48,9 @@ type outbox struct {
 // uncommittedOutput is the content of an outbox.
 type uncommittedOutput struct {
 	records    []samsa.Record    // the output for the next transaction
+	runs       keylessRuns       // of records
 	addressed  []samsa.Record    // further output, whose partitions are set
-	bytes      int               // the memory of both, and of the changed values
+	bytes      int               // the memory of all output, and of the changed values
 	updates    int               // the changes of values, of which the last one per key is written
 	partitions []*partitionState // the partitions that it came from
 	barrier    outputBarrier     // for the handlers that read it
@@ -81,6 +82,7 @@ func (o *outbox) accept(output *outputChunk, attempts ...attempt) (accepted bool
 	before := len(o.records)
 	o.records, o.bytes = output.appendTo(o.records), o.bytes+output.bytes
 	o.barrier.add(o.records[before:])
+	o.runs.add(o.records[before:])
 	o.sendOrder.Accept(o.records[before:])
 	for _, a := range attempts {
 		s := a.partition

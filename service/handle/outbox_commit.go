@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/base/spread"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
@@ -267,7 +267,14 @@ func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 	if c.outbox.isDiscarded(t) {
 		return errOutputDiscarded
 	}
-	if err := assignPartitions(t.records, unexported.Router(c.client).View.Topic); err != nil {
+	router, runs := unexported.Router(c.client), t.runs
+	first := rand.IntN(1 << 30) // a rotation across transactions could give all long runs to the same partitions
+	forKeyless := func(topic partition.Topic) samsa.PartitionID {
+		turn := first + runs[0]
+		runs = runs[1:]
+		return router.PartitionForKeyless(topic, turn)
+	}
+	if err := assignPartitions(t.records, router.View.Topic, forKeyless); err != nil {
 		return err
 	}
 	if err := tx.Send(t.records...); err != nil {
@@ -294,8 +301,8 @@ func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 }
 
 // assignPartitions does the work of samsa.ByKey, which the transactor cannot use because tombstones name
-// their partitions. It leaves the records without a key for the transactor to spread.
-func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Topic, bool)) error {
+// their partitions. It calls forKeyless for each record without a key, in order.
+func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Topic, bool), forKeyless func(partition.Topic) samsa.PartitionID) error {
 	var topic partition.Topic
 	for i := range recs {
 		rec := &recs[i]
@@ -306,7 +313,7 @@ func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Top
 		}
 		var keyed bool
 		if rec.Partition, keyed = topic.Config.KeyHash.Partition(rec.Key, len(topic.Partitions)); !keyed {
-			rec.Partition = spread.Partition
+			rec.Partition = forKeyless(topic)
 		}
 	}
 	return nil

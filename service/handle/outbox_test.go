@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/base/spread"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -59,9 +58,10 @@ func TestAssignPartitionsFollowsEachTopic(t *testing.T) {
 	byXXHash, _ := samsa.XXHash64.Partition(key, 100)
 	byMurmur2, _ := samsa.Murmur2.Partition(key, 7)
 	recs := []samsa.Record{{Topic: "xxhash", Key: key}, {Topic: "murmur2", Key: key}, {Topic: "murmur2"}, {Topic: "xxhash"}}
-	require.NoError(t, assignPartitions(recs, find))
-	for i, want := range []samsa.PartitionID{byXXHash, byMurmur2, spread.Partition, spread.Partition} {
+	forKeyless := func(topic partition.Topic) samsa.PartitionID { return samsa.PartitionID(10 % len(topic.Partitions)) }
+	require.NoError(t, assignPartitions(recs, find, forKeyless))
+	for i, want := range []samsa.PartitionID{byXXHash, byMurmur2, 3, 10} {
 		require.Equal(t, want, recs[i].Partition)
 	}
-	require.ErrorIs(t, assignPartitions([]samsa.Record{{Topic: "xxhash"}, {Topic: "deleted"}}, find), samsa.ErrUnknownTopic)
+	require.ErrorIs(t, assignPartitions([]samsa.Record{{Topic: "xxhash"}, {Topic: "deleted"}}, find, forKeyless), samsa.ErrUnknownTopic)
 }

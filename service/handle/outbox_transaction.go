@@ -18,6 +18,7 @@ var (
 // A transaction is the content of an outbox at one moment. It is repeated until it commits.
 type transaction struct {
 	records    []samsa.Record
+	runs       []int // of the records without a key; see keylessRuns
 	addressed  []samsa.Record
 	values     []samsa.Record // from the stores of partitions, in that order
 	updates    int            // that values stands for
@@ -55,7 +56,8 @@ func (o *outbox) beginTransaction(ctx context.Context) *transaction {
 	}
 	now := time.Now()
 	t := &transaction{records: o.records, addressed: o.addressed, updates: o.updates, partitions: o.partitions, barrier: o.barrier}
-	o.barrier = outputBarrier{}
+	t.runs = o.runs.numbers
+	o.barrier, o.runs = outputBarrier{}, keylessRuns{}
 	for _, s := range o.partitions {
 		o.mover.moveWaitingRecords(s, now, false)
 		latest := s.snapshot(now)

@@ -30,8 +30,9 @@ var (
 // discarded. The handler itself may still run more than once.
 //
 // Send copies the records and does not wait for them to be stored. A key selects the partition as with
-// [samsa.ByKey], and records without one go to the available partitions in rotation. Each partition receives
-// its records in the order in which their handlers returned, and those of one handler in the order of its calls.
+// [samsa.ByKey]. A handler's records without a key go to the available partitions one by one, though up to 16
+// handlers that share a transaction may use the same partition. Each partition receives its records in the order
+// in which their handlers returned, and those of one handler in the order of its calls.
 // Send is safe for concurrent use until the handler returns, and fails with [samsa.ErrClosed] afterwards.
 //
 // To read the output of earlier records, call [samsa.Table.Sync] with the handler's context. It waits

@@ -8,5 +8,5 @@ package spread
 import "math"
 
 // Partition, as the partition of a record without a key, sends it to the topic's next available partition. Each
-// producer goes through each topic's partitions in rotation. It works with the partitioners ByKey and Manual.
+// producer goes through each topic's partitions in rotation. It needs the partitioner ByKey.
 const Partition = math.MinInt32 + 1

@@ -46,12 +46,6 @@ var keylessSources = map[string]func(ctx context.Context, t *testing.T, app *ser
 		})
 		require.NoError(t, splitRequests.Send(ctx, app, 0))
 	},
-	"a transaction per record": func(ctx context.Context, t *testing.T, app *service.App, count int, send sendFunc) {
-		service.Handle(app, "split", splitRequests, func(ctx context.Context, n int) error { return send(ctx, n) })
-		for n := range count {
-			require.NoError(t, splitRequests.Send(ctx, app, n, service.After(time.Duration(n)*200*time.Millisecond)))
-		}
-	},
 	"jobs that are due together": func(ctx context.Context, t *testing.T, _ *service.App, count int, send sendFunc) {
 		due := time.Now().Add(20 * time.Second)
 		for n := range count {
@@ -116,12 +110,12 @@ func TestAppSpreadsKeylessRecordsOverAvailablePartitions(t *testing.T) {
 				withPartialOutage(t, replicas, func(ctx context.Context, t *testing.T, c *partialOutage) {
 					require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "requests", Replicas: 2}))
 					app := quietApp(ctx, t, c.Cluster)
-					source(ctx, t, app, 4*len(c.available), func(ctx context.Context, n int, options ...service.SendOption) error {
+					source(ctx, t, app, 6*len(c.available), func(ctx context.Context, n int, options ...service.SendOption) error {
 						return keylessOrders.Send(ctx, app, n, options...)
 					})
 					defer c.Go(t, app.Run)()
 					time.Sleep(30 * time.Second)
-					require.Equal(t, slices.Repeat([]int{4}, len(c.available)), countCommitted(ctx, t, c.Cluster, ordersTopic, c.available...))
+					require.Equal(t, slices.Repeat([]int{6}, len(c.available)), countCommitted(ctx, t, c.Cluster, ordersTopic, c.available...))
 				})
 			})
 		}
@@ -140,6 +134,33 @@ func TestHandleSendSpreadsKeylessRecordsOfOneCall(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		require.Equal(t, slices.Repeat([]int{20}, 6), countCommitted(ctx, t, c, ordersTopic))
 	})
+}
+
+func TestOutputOfManyCallsReachesAllPartitions(t *testing.T) {
+	for name, interval := range map[string]time.Duration{"burst": 0, "a transaction per call": 50 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+				app := quietApp(ctx, t, c)
+				require.NoError(t, keylessOrders.Create(ctx, app))
+				require.NoError(t, splitRequests.Create(ctx, app))
+				service.Handle(app, "forward", splitRequests, func(ctx context.Context, n int) error {
+					time.Sleep(interval)
+					return keylessOrders.Send(ctx, app, n)
+				}, func(cfg *handle.Config) { cfg.Workers = 1 })
+				count := 180 // transactions start at random, and that many miss a partition with a probability below 1e-13
+				if interval == 0 {
+					count *= 16 // the length of a run
+				}
+				rec, err := splitRequests.Record(0)
+				require.NoError(t, err)
+				_, err = app.Producer().SendAll(ctx, slices.Repeat([]samsa.Record{rec}, count))
+				require.NoError(t, err)
+				defer c.Go(t, app.Run)()
+				time.Sleep(30 * time.Second)
+				require.NotContains(t, countCommitted(ctx, t, c, ordersTopic), 0)
+			})
+		})
+	}
 }
 
 func TestShortLivedAppsReachAllPartitions(t *testing.T) {
