@@ -31,6 +31,9 @@ import (
 // error matches [ErrNoHandler], and if a member runs an earlier release, [samsa.ErrUnsupported]. After
 // [samsa.ErrOutcomeUnknown], the request may have been executed, but will not be after those 30 s or the
 // deadline of ctx.
+//
+// A job in the group's backlog, whose record the handlers have yet to read, cannot be changed, although [List] finds
+// it by its ID. The error matches [samsa.ErrUnsupported], and the job runs when its turn comes.
 func Cancel(ctx context.Context, client *samsa.Client, group, ref string) (inTime bool, err error) {
 	return change(ctx, client, group, control.Cancel, ref)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -326,5 +327,29 @@ func TestRunNowKeepsKeyOrderAfterRestart(t *testing.T) {
 		require.True(f, f.cancel(f.job("fail").Ref))
 		settle()
 		require.Equal(f, []string{"later"}, f.takeCalls())
+	})
+}
+
+func TestChangeOfJobInBacklogIsUnsupported(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.config.Workers = 1
+		f.produce(slices.Repeat([]samsa.Record{{Topic: "orders", Value: []byte("slow")}}, 1000)...)
+		f.scheduler()("last", 0)
+		f.startWith(func(ctx context.Context, rec samsa.Record) error {
+			time.Sleep(100 * time.Millisecond)
+			return f.handle(ctx, rec)
+		})
+		listed := f.list(jobs.Query{ID: "last"})
+		require.Len(f, listed, 1)
+		for _, change := range []func(context.Context, *samsa.Client, string, string) (bool, error){jobs.Cancel, jobs.RunNow} {
+			for _, ref := range []string{jobs.ByID("orders", "last"), listed[0].Ref, listed[0].Name} {
+				inTime, err := change(f.Context(), f.client, "mail", ref)
+				require.ErrorIs(f, err, samsa.ErrUnsupported)
+				require.ErrorContains(f, err, "backlog")
+				require.False(f, inTime)
+			}
+		}
+		time.Sleep(2 * time.Minute)
+		require.Contains(f, f.takeCalls(), "last")
 	})
 }

@@ -24,7 +24,7 @@ const (
 )
 
 var (
-	errUnread    = errors.New("the handlers have not reached its record yet; try again later")
+	errUnread    = fmt.Errorf("%w: the handlers have not read this far, and a job in their backlog cannot be canceled or run early", samsa.ErrUnsupported)
 	errNotStored = errors.New("the handlers cannot use their wait topic; see their log")
 )
 
