@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -271,12 +270,12 @@ func (r *relay) prepare(ctx context.Context, rows []row, batch int64) (ready []r
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Producer.DeliveryTimeout)
 	defer cancel()
 	ready, recs = make([]row, 0, len(rows)), make([]samsa.Record, 0, len(rows)+2) // and the receipt and the position
-	spread := rand.Int()
+	turns := newRotation()
 	for _, row := range rows {
 		if r.held.covers(&row) {
 			continue
 		}
-		rec, err := r.route(ctx, &row, batch, spread)
+		rec, err := r.route(ctx, &row, batch, turns)
 		switch {
 		case err == nil:
 			ready, recs = append(ready, row), append(recs, rec)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/callback"
@@ -11,12 +12,32 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
+// A rotation spreads the records of one batch that have no key over each topic's partitions. It starts at random, so
+// that small batches are spread too.
+type rotation struct {
+	first int
+	taken map[string]int // by topic
+}
+
+func newRotation() *rotation {
+	return &rotation{first: rand.IntN(1 << 30), taken: make(map[string]int)}
+}
+
+// take returns the turn of a record that the partitioner has left unassigned. Those with a key stay together.
+func (r *rotation) take(rec *samsa.Record) int {
+	if rec.Key != nil {
+		return r.first
+	}
+	r.taken[rec.Topic]++
+	return r.first + r.taken[rec.Topic]
+}
+
 // route returns the record of a row, ready to be sent, and stores its partition in the row. The relay
 // chooses partitions itself, because consumers recognize a repeat only in the partition of the original.
-// The records that the partitioner leaves unassigned go to an available partition, which spread selects.
+// The records that the partitioner leaves unassigned go to an available partition, which turns selects.
 //
 // A new row becomes part of batch. A kept row that cannot return to its partition is no longer pinned.
-func (r *relay) route(ctx context.Context, row *row, batch int64, spread int) (samsa.Record, error) {
+func (r *relay) route(ctx context.Context, row *row, batch int64, turns *rotation) (samsa.Record, error) {
 	rec, err := row.record()
 	if err != nil {
 		return rec, err
@@ -28,7 +49,7 @@ func (r *relay) route(ctx context.Context, row *row, batch int64, spread int) (s
 	}
 	row.pinned = row.pinned && row.partition < int64(len(topic.Partitions))
 	if !row.pinned {
-		rec.Partition, err = r.choosePartition(&rec, &topic, spread)
+		rec.Partition, err = r.choosePartition(&rec, &topic, turns)
 		if err != nil {
 			return rec, err
 		}
@@ -52,7 +73,7 @@ func (r *relay) route(ctx context.Context, row *row, batch int64, spread int) (s
 	return identified, err
 }
 
-func (o *Outbox) choosePartition(rec *samsa.Record, topic *partition.Topic, spread int) (part samsa.PartitionID, err error) {
+func (o *Outbox) choosePartition(rec *samsa.Record, topic *partition.Topic, turns *rotation) (part samsa.PartitionID, err error) {
 	defer callback.Recover("ProducerConfig.Partitioner", &err)
 	partitions, chosen := len(topic.Partitions), true
 	switch p := o.cfg.Producer.Partitioner; p {
@@ -65,7 +86,7 @@ func (o *Outbox) choosePartition(rec *samsa.Record, topic *partition.Topic, spre
 	}
 	switch {
 	case !chosen:
-		return o.router().PartitionForKeyless(*topic, spread), nil
+		return o.router().PartitionForKeyless(*topic, turns.take(rec)), nil
 	case part < 0 || int(part) >= partitions:
 		return 0, fmt.Errorf("%w: %d; the topic has %d partitions", samsa.ErrUnknownPartition, part, partitions)
 	}

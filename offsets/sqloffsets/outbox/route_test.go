@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -25,4 +26,32 @@ func TestKeylessRowsSkipOfflinePartitions(t *testing.T) {
 			require.Less(f, time.Since(began), 5*time.Second)
 		}
 	})
+}
+
+func TestKeylessRowsOfOneBatchAreSpreadPerTopic(t *testing.T) {
+	inVirtualTime(t, samsatest.Config{Brokers: 1}, func(f *fixture) {
+		names := []string{"clicks", "views"}
+		var recs []samsa.Record
+		for _, name := range names {
+			require.NoError(f, f.client.CreateTopic(f.ctx, samsa.TopicConfig{Name: name, Partitions: 4}))
+			recs = append(recs, samsa.Record{Topic: name, Value: []byte("home")})
+		}
+		require.NoError(f, f.begin(f.outbox, slices.Repeat(recs, 12)...).Commit())
+		f.relay(f.outbox)
+		f.awaitBacklog(f.outbox, 0)
+		for _, name := range names {
+			counts := make([]int, 4)
+			for _, rec := range f.read(name) {
+				counts[rec.Partition]++
+			}
+			require.Equal(f, []int{3, 3, 3, 3}, counts, name)
+		}
+	})
+}
+
+func TestRotationKeepsUnassignedRecordsWithKeyTogether(t *testing.T) {
+	turns, keyed := newRotation(), &samsa.Record{Topic: "clicks", Key: []byte("ann")}
+	first := turns.take(keyed)
+	turns.take(&samsa.Record{Topic: "clicks"})
+	require.Equal(t, first, turns.take(keyed))
 }
