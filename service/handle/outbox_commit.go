@@ -267,8 +267,13 @@ func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 	if c.outbox.isDiscarded(t) {
 		return errOutputDiscarded
 	}
-	router, turn := unexported.Router(c.client), rand.Int()
-	forKeyless := func(topic partition.Topic) samsa.PartitionID { return router.PartitionForKeyless(topic, turn) }
+	router, runs := unexported.Router(c.client), t.runs
+	first := rand.IntN(1 << 30) // a rotation across transactions could give all long runs to the same partitions
+	forKeyless := func(topic partition.Topic) samsa.PartitionID {
+		turn := first + runs[0]
+		runs = runs[1:]
+		return router.PartitionForKeyless(topic, turn)
+	}
 	if err := assignPartitions(t.records, router.View.Topic, forKeyless); err != nil {
 		return err
 	}
@@ -296,7 +301,7 @@ func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 }
 
 // assignPartitions does the work of samsa.ByKey, which the transactor cannot use because tombstones name
-// their partitions. The records of a topic that have no key go to one partition, which forKeyless selects.
+// their partitions. It calls forKeyless for each record without a key, in order.
 func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Topic, bool), forKeyless func(partition.Topic) samsa.PartitionID) error {
 	var topic partition.Topic
 	for i := range recs {
