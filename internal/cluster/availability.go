@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/samsalog/samsa/partition"
+import (
+	"slices"
+
+	"github.com/samsalog/samsa/partition"
+)
 
 // PartitionAvailable reports whether, by the client's view, a partition exists and can commit a record.
 func (r *Router) PartitionAvailable(id partition.ID) bool {
@@ -31,14 +35,23 @@ func (r *Router) AcceptsRecords(id partition.ID, acks partition.Acks) bool {
 }
 
 // PartitionForKeyless returns the partition of t for records that may go to any. It skips unavailable
-// partitions, unless all are. A random turn, which must not be negative, selects the others evenly.
+// partitions, and then those whose leader's disk is full, unless none would remain. A random turn, which
+// must not be negative, selects the others evenly.
 func (r *Router) PartitionForKeyless(t partition.Topic, turn int) partition.PartitionID {
+	isFull := func(p partition.PartitionID) bool {
+		st, _ := r.View.State(partition.ID{Topic: t.ID, Partition: p})
+		leader, _ := r.View.Broker(st.Leader)
+		return leader.Full
+	}
 	p := partition.PartitionID(turn % len(t.Partitions))
-	if r.PartitionAvailable(partition.ID{Topic: t.ID, Partition: p}) {
+	if r.PartitionAvailable(partition.ID{Topic: t.ID, Partition: p}) && !isFull(p) {
 		return p
 	}
 	available, _ := r.partitionsByAvailability(t)
-	if len(available) == 0 {
+	if withSpace := slices.DeleteFunc(slices.Clone(available), isFull); len(withSpace) > 0 {
+		available = withSpace
+	}
+	if len(available) == 0 || slices.Contains(available, p) {
 		return p
 	}
 	return available[turn/len(t.Partitions)%len(available)]

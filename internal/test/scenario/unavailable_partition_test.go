@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -109,6 +110,35 @@ func TestPartitionForKeylessSelectsAvailablePartitionsEvenly(t *testing.T) {
 			chosen = append(chosen, router.PartitionForKeyless(topic, turn))
 		}
 		require.ElementsMatch(t, slices.Repeat(c.available, 6), chosen)
+	})
+}
+
+func TestPartitionForKeylessAvoidsFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.SetupConfig(t, samsatest.Config{Topics: []samsa.TopicConfig{{Name: ordersTopic, Partitions: 3, Replicas: 1}}})
+		router := unexported.Router(c.Client())
+		topic, _ := router.View.Topic(ordersTopic)
+		producer := producerOf(t, c.Client(), samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: 2 * time.Second})
+		fillDiskOf := func(p samsa.PartitionID) {
+			info, err := c.Client().Topic(ordersTopic).Partition(p).Info(t.Context())
+			require.NoError(t, err)
+			disk := c.Disk(info.Leader)
+			disk.Limit(disk.Used() + 1<<20)
+			for err == nil {
+				_, err = producer.Send(t.Context(), samsa.Record{Topic: ordersTopic, Partition: p, Value: make([]byte, 200_000)})
+			}
+		}
+		choose := func() (chosen []samsa.PartitionID) {
+			for turn := range 6 {
+				chosen = append(chosen, router.PartitionForKeyless(topic, turn))
+			}
+			return chosen
+		}
+		fillDiskOf(0)
+		require.ElementsMatch(t, []samsa.PartitionID{1, 1, 1, 2, 2, 2}, choose())
+		fillDiskOf(1)
+		fillDiskOf(2)
+		require.ElementsMatch(t, []samsa.PartitionID{0, 0, 1, 1, 2, 2}, choose())
 	})
 }
 

@@ -176,7 +176,9 @@ func (o *owner) commit(ctx context.Context, r *jobtable.Round) error {
 	recs := make([]samsa.Record, 0, len(r.Deliveries)+len(r.Writes)+1)
 	for _, e := range r.Deliveries {
 		rec := deliveryOf(o.topic, e.ID, e.Payload)
-		rec.Partition = spread.Partition // a key takes precedence
+		if rec.Key == nil {
+			rec.Partition = spread.Partition
+		}
 		recs = append(recs, rec)
 	}
 	for i, w := range r.Writes {
