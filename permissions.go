@@ -214,6 +214,9 @@ const (
 	// MayRunProcess permits running a process of package service, with its timers. It also needs MayKeepState for
 	// its state, and MayHandle for each input, with the Group "<process>.inputs".
 	MayRunProcess Activity = "process"
+	// MayTrim permits deleting the handled records of a topic, as service.Topic.KeepUntilHandled does. That
+	// includes reading and deleting the topic, and describing the cluster and all groups.
+	MayTrim Activity = "trim"
 )
 
 // Grant creates the ACLs of grants, like [Client.CreateACLs].

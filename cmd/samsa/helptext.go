@@ -194,6 +194,7 @@ includes the entries for everybody. -json always has all ACLs.`,
   cron JOB                   run a recurring job
   process PROCESS            run a process with its timers
   outbox OUTBOX              run the relay of a SQL outbox
+  trim TOPIC                 delete the records that all groups have handled
 NAME may be a list with commas. For send, consume and handle, 'shop.**' covers all topics with that prefix.`,
 		examples: []string{"samsa acl grant mailer handle orders -group mail", "samsa acl grant shop send orders,refunds"},
 	},

@@ -24,10 +24,11 @@ const (
 	Cron     = "cron"
 	Outbox   = "outbox"
 	Process  = "process"
+	Trim     = "trim"
 )
 
 // Activities lists all activities.
-var Activities = []string{Send, Schedule, Consume, Handle, State, Cron, Outbox, Process}
+var Activities = []string{Send, Schedule, Consume, Handle, State, Cron, Outbox, Process, Trim}
 
 // AnySuffix ends a name that stands for all names with a prefix.
 const AnySuffix = "**"
@@ -113,6 +114,10 @@ func (g Grant) Entries() []acl.Entry {
 		b.handle(timers, topics.TimerGroup(g.Name))
 		b.schedule(timers)
 		b.ownTopics(inbox, timers)
+	case Trim:
+		b.allow(acl.Topic, g.Name, acl.Read, acl.Delete, acl.DescribeConfigs)
+		b.allow(acl.Cluster, acl.ClusterName, acl.Describe) // any group may read the topic
+		b.allow(acl.Group, AnySuffix, acl.Describe)
 	}
 	return b.entries
 }
