@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,7 @@ type declaration struct {
 	settings    samsa.TopicConfig
 	contentType string
 	idWindow    time.Duration
+	handledBy   []string // nil unless the topic is kept until it is handled
 
 	typeWarning *jsoncodec.Warning // usually nil; the uses may differ in their types
 }
@@ -53,6 +55,8 @@ func (a *App) declare(d declaration) (*declaredTopic, error) {
 	t, _ := entry.(*declaredTopic)
 	var field string
 	switch {
+	case d.isKept() != t.isKept() || !slices.Equal(d.handledBy, t.handledBy):
+		field = "HandledBy"
 	case d.settings != t.settings:
 		field = "Settings"
 	case d.contentType != t.contentType:
@@ -78,7 +82,7 @@ func (d declaration) validate() error {
 	}
 	settings := d.settings
 	settings.Replicas = cmp.Or(settings.Replicas, partition.MaxReplicas) // the cluster chooses the number
-	return errors.Join(cluster.CheckNotInternal(d.name), settings.WithDefaults(0, false).Validate())
+	return errors.Join(cluster.CheckNotInternal(d.name), settings.WithDefaults(0, false).Validate(), d.validateKeeping())
 }
 
 // ensure declares a topic, waits for the recovery, and creates or reconciles the topic on its first use.
@@ -98,13 +102,13 @@ func (a *App) ensureDeclared(ctx context.Context, t *declaredTopic) error {
 		return nil
 	}
 	_, err := resource(ctx, a, t, func(ctx context.Context) (withdraw func(), err error) {
-		if err := a.createOrReconcile(ctx, t.settings); err != nil {
+		if err := a.createOrReconcile(ctx, t.declaration); err != nil {
 			return nil, err
 		}
-		withdraw = func() {}
-		if t.settings.Compact || t.settings.CompactAndDelete {
-			withdraw = unexported.Router(a.client).DeclareCompacted(t.name)
+		if err := a.startTrimming(ctx, t.declaration); err != nil {
+			return nil, err
 		}
+		withdraw = unexported.Router(a.client).Declare(cluster.Declaration{Settings: t.settings, Kept: t.isKept()})
 		t.ensured.Store(true)
 		return withdraw, nil
 	}, func(withdraw func()) error {
@@ -139,13 +143,16 @@ func (a *App) ensureDeclaredTopics(ctx context.Context) {
 
 // createOrReconcile waits only briefly for the leaders of an existing topic, so that one offline partition
 // cannot keep the service from starting.
-func (a *App) createOrReconcile(ctx context.Context, declared samsa.TopicConfig) error {
-	router := unexported.Router(a.client)
+func (a *App) createOrReconcile(ctx context.Context, d declaration) error {
+	router, declared := unexported.Router(a.client), d.settings
 	for {
 		if err := router.Sync(ctx); err != nil {
 			return err
 		}
 		if stored, exists := router.View.Topic(declared.Name); exists {
+			if err := d.checkKeepable(stored.Config); err != nil {
+				return err
+			}
 			a.reconcile(ctx, stored, declared)
 			return a.ensureKeyHistory(ctx, declared)
 		}

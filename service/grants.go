@@ -117,6 +117,9 @@ func (a *App) Grants(principal string) []samsa.Grant {
 		if _, role := topics.ParseName(t.name); t.use.Load() > 0 && !role.OfProcess() {
 			needs[samsa.Grant{May: topicUse(t.use.Load()).activity(), Name: t.name}] = true
 		}
+		if t.isKept() {
+			needs[samsa.Grant{May: samsa.MayTrim, Name: t.name}] = true
+		}
 	}
 	var grants []samsa.Grant
 	for g := range needs {

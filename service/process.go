@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 	"github.com/samsalog/samsa/service/internal/process"
+	"github.com/samsalog/samsa/service/internal/trim"
 )
 
 // A Process keeps a state per key, which the records of several topics and the key's timers update. Create it with
@@ -74,7 +75,7 @@ type processPlan struct {
 	inbox   *declaredTopic
 	alarms  Topic[process.Job]
 	barrier *process.Barrier
-	trimmer *process.Trimmer
+	trimmer *trim.Trimmer
 
 	warnOfOverwrite sync.Once
 }
@@ -101,7 +102,7 @@ type processInput struct {
 func NewProcess[S any](a *App, name string, state State[S], options ...HandlerOption) *Process[S] {
 	p := &Process[S]{state: state, processPlan: processPlan{
 		app: a, name: name, stateName: state.Codec.Name, inputs: make(map[string]*processInput), functions: make(map[string]processFunc),
-		barrier: process.NewBarrier(a.client, name), trimmer: process.NewTrimmer(a.client, a.logger, name),
+		barrier: process.NewBarrier(a.client, name), trimmer: a.newProcessTrimmer(name),
 	}}
 	cfg := a.handlerConfig(name, topics.InboxTopic(name), nil, options)
 	if err := p.declare(cfg); err != nil {

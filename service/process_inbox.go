@@ -16,6 +16,7 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/process"
+	"github.com/samsalog/samsa/service/internal/trim"
 )
 
 // This file has the parts of a process that fill its inbox, and trim it. Package service/internal/process describes the design.
@@ -66,6 +67,18 @@ func (p *processPlan) registerHelpers(main handle.Config) {
 		p.trimmer.Run(ctx)
 		return nil
 	})
+}
+
+// newProcessTrimmer returns the trimmer of a process's inbox and timer topic. Those have no retention limit, so that a
+// process loses nothing while it is behind.
+func (a *App) newProcessTrimmer(name string) *trim.Trimmer {
+	warn := func(s trim.Stall) {
+		a.logger.Warn("finished records of a process not deleted", "process", name, "error", s.Err,
+			"remedy", "allow the App to delete the records of the process's two topics, which otherwise keep growing")
+	}
+	return trim.New(a.client, warn,
+		trim.Target{Topic: topics.InboxTopic(name), Groups: []string{name}},
+		trim.Target{Topic: topics.TimerTopic(name), Groups: []string{topics.TimerGroup(name)}})
 }
 
 // forwardInput copies the handled record to the inbox. A nil keyOf keeps its key.

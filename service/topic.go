@@ -39,6 +39,10 @@ type Topic[T any] struct {
 	//
 	// The default is an hour.
 	IDWindow time.Duration
+
+	// HandledBy names the groups that must handle a record before it is deleted; see [Topic.KeepUntilHandled].
+	// If it is nil, only the retention limits of Settings delete records.
+	HandledBy []string
 }
 
 // JSON declares a topic whose values are encoded as JSON; see [samsa.JSON]. key may be nil.
@@ -156,28 +160,28 @@ func (t Topic[T]) Create(ctx context.Context, a *App) error {
 	// The App ensures a topic only once, and it may have been deleted since.
 	ctx, cancel := context.WithTimeoutCause(ctx, firstUseTimeout, errFirstUseTimeout)
 	defer cancel()
-	router, settings := unexported.Router(a.client), t.Settings
-	settings.Name = t.Codec.Name
+	router, d := unexported.Router(a.client), t.declaration()
+	d.settings.Name = d.name
 	err := router.Sync(ctx)
-	if _, exists := router.View.Topic(settings.Name); err == nil && !exists {
-		err = a.createOrReconcile(ctx, settings)
+	if _, exists := router.View.Topic(d.name); err == nil && !exists {
+		err = a.createOrReconcile(ctx, d)
 	}
 	if err != nil {
-		return fmt.Errorf("service: prepare topic %q: %w", settings.Name, err)
+		return fmt.Errorf("service: prepare topic %q: %w", d.name, err)
 	}
 	return nil
 }
 
 func (t Topic[T]) declaration() declaration {
 	return declaration{
-		name: t.Codec.Name, settings: t.Settings, contentType: t.Codec.ContentType, idWindow: t.IDWindow,
+		name: t.Codec.Name, settings: t.declaredSettings(), contentType: t.Codec.ContentType, idWindow: t.IDWindow, handledBy: t.HandledBy,
 		typeWarning: jsoncodec.WarningOf(t.Codec.Encode),
 	}
 }
 
 // declare makes Run create the topic before it starts the handlers.
 func (t Topic[T]) declare(a *App) error {
-	if _, role := topics.ParseName(t.Codec.Name); role == topics.Cron && t.Settings == (samsa.TopicConfig{}) {
+	if _, role := topics.ParseName(t.Codec.Name); role == topics.Cron && t.declaredSettings() == (samsa.TopicConfig{}) {
 		return nil // a reader cannot share the declaration of the App's own job
 	}
 	_, err := a.declare(t.declaration())

@@ -14,7 +14,7 @@ var _ = testhook.RegisterDeclarations(func(topic any) testhook.Declaration {
 })
 
 func (t Topic[T]) testDeclaration() testhook.Declaration {
-	settings := t.Settings
+	settings := t.declaredSettings()
 	settings.Name, settings.Partitions = t.Codec.Name, cmp.Or(settings.Partitions, defaultPartitions)
 	return testhook.Declaration{Codec: t.Codec, Settings: settings}
 }

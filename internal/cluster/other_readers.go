@@ -86,6 +86,14 @@ func (r *Router) ListOtherReaders(ctx context.Context, req protocol.OtherReaders
 	return readers, nil
 }
 
+// AllGroupNames is [Router.GroupNames], but fails if the ACLs may hide a group. It also makes the view current.
+func (r *Router) AllGroupNames(ctx context.Context) ([]string, error) {
+	if err := r.checkNoGroupHidden(ctx); err != nil {
+		return nil, err
+	}
+	return r.GroupNames(ctx)
+}
+
 // checkNoGroupHidden returns a denial if the ACLs may keep groups out of the client's listings, which brokers
 // shorten without an error. It also makes the view current.
 func (r *Router) checkNoGroupHidden(ctx context.Context) error {

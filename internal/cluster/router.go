@@ -87,9 +87,9 @@ type Router struct {
 	callContexts span.Stock
 	// callsInFlight holds the calls in flight. Each function reports whether the call's target is
 	// still the right broker.
-	callsInFlight   map[callEnder]func() bool
-	compactedTopics map[*string]bool // one pointer for each call of DeclareCompacted
-	missingTopics   map[string]bool  // topics for which a "not found" warning has been logged
+	callsInFlight map[callEnder]func() bool
+	declarations  map[*Declaration]bool // one pointer for each call of Declare
+	missingTopics map[string]bool       // topics for which a "not found" warning has been logged
 }
 
 // A callEnder cancels the context of a call in flight.
@@ -110,7 +110,7 @@ var (
 // New returns a router that looks brokers up in v and reaches them through l. The caller must close
 // it.
 func New(v View, l BrokerCallFunc, logger *slog.Logger) *Router {
-	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[callEnder]func() bool), compactedTopics: make(map[*string]bool), missingTopics: make(map[string]bool)}
+	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[callEnder]func() bool), declarations: make(map[*Declaration]bool), missingTopics: make(map[string]bool)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.peers = peerMonitor{router: r, lossDetector: lossDetector{ctx: r.ctx, send: l}}
 	r.goroutines.Go(r.cancelStaleCalls)

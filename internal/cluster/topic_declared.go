@@ -1,27 +1,38 @@
 package cluster
 
-import "slices"
+import (
+	"cmp"
+	"slices"
 
-// DeclareCompacted records that a service.App on this client has declared a topic as compacted, until withdraw
-// is called. Declarations are not stored, so only the health checks of this client know them.
-func (r *Router) DeclareCompacted(topic string) (withdraw func()) {
+	"github.com/samsalog/samsa/partition"
+)
+
+// A Declaration is what a service.App expects of a topic.
+type Declaration struct {
+	Settings partition.TopicConfig
+	Kept     bool // until its records are handled
+}
+
+// Declare records the declaration of an App on this client, until withdraw is called. Declarations are not stored,
+// so only the health checks of this client know them.
+func (r *Router) Declare(d Declaration) (withdraw func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.compactedTopics[&topic] = true
+	r.declarations[&d] = true
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		delete(r.compactedTopics, &topic)
+		delete(r.declarations, &d)
 	}
 }
 
-// DeclaredCompacted returns the distinct topics of [Router.DeclareCompacted], sorted.
-func (r *Router) DeclaredCompacted() (names []string) {
+// Declarations returns the arguments of [Router.Declare], sorted by topic.
+func (r *Router) Declarations() (all []Declaration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for name := range r.compactedTopics {
-		names = append(names, *name)
+	for d := range r.declarations {
+		all = append(all, *d)
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	slices.SortFunc(all, func(a, b Declaration) int { return cmp.Compare(a.Settings.Name, b.Settings.Name) })
+	return all
 }

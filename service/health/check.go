@@ -86,7 +86,7 @@ func Check(ctx context.Context, cfg Config) Report {
 	c.syncMetadata(ctx)
 	c.underACLs = c.router.Image().ACLsEnforced
 	c.expectsDenials = c.underACLs && c.router.ServesApp()
-	c.declaredCompacted = c.router.DeclaredCompacted()
+	c.declarations = c.router.Declarations()
 	c.collectBrokers(ctx)
 	c.collectTopics(ctx)
 	c.collectCorruptCoordinators(ctx)

@@ -109,6 +109,7 @@ const (
 	HungHandler         Kind = "hung_handler"         // a slow handler call has run for Config.StallAfter
 	DeadLetters         Kind = "dead_letters"         // a group's handlers have given up on records
 	NotCompacted        Kind = "not_compacted"        // an App on this client declares Compact for a topic that lacks it
+	NotKept             Kind = "not_kept"             // an App on this client declares KeepUntilHandled for a topic that has a lower retention limit
 	Unchecked           Kind = "unchecked"            // part of the check failed, so there may be further problems
 	PausedGroup         Kind = "paused_group"         // an operator has paused a group; the message says when its oldest record expires
 	RetryingGroup       Kind = "retrying_group"       // a group's handlers keep retrying old records
@@ -127,7 +128,7 @@ var kindsBySeverity = []struct {
 }{
 	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR, LeaderCutOff, UnfinishedRestore, DiskHung, DiskFull}},
 	{Degraded, []Kind{Damaged, LostVote, UnderReplicated}},
-	{Warning, []Kind{BrokerDown, DiskLow, NearLimit, CertificateExpiring, StaleBackup, BlockingTransaction, PausedState, PausedHandler, PauseExpiring, PauseIgnored, StalledGroup, StalledOutbox, OverdueJobs, CronConflict, WaitingRecords, CommitBeyondEnd, HungHandler, DeadLetters, NotCompacted, Unchecked}},
+	{Warning, []Kind{BrokerDown, DiskLow, NearLimit, CertificateExpiring, StaleBackup, BlockingTransaction, PausedState, PausedHandler, PauseExpiring, PauseIgnored, StalledGroup, StalledOutbox, OverdueJobs, CronConflict, WaitingRecords, CommitBeyondEnd, HungHandler, DeadLetters, NotCompacted, NotKept, Unchecked}},
 	{Advice, []Kind{PausedGroup, RetryingGroup, FailingHandler, SlowHandler, MinISRMismatch, LeftoverTopics, SingleReplica, FewVoters}},
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
@@ -27,8 +28,8 @@ type snapshot struct {
 	schedulers  []jobScheduler
 	states      []keyState
 
-	declaredCompacted []string // by the Apps on the client
-	outboxErrs        []error  // by probe; nil for a success
+	declarations []cluster.Declaration // of the Apps on the client
+	outboxErrs   []error               // by probe; nil for a success
 
 	expectsDenials bool            // the client is an App's, which has only its grants
 	deniedGroups   map[string]bool // those whose Error is an expected denial

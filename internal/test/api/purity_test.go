@@ -21,7 +21,7 @@ var pathsAllowedToDoIO = []string{
 	"service/internal/keystate",
 	"replica/internal/bitflip", "replica/internal/diskspace", "replica/internal/keyindex",
 	"service/internal/scheduler", "service/internal/lettercount", "service/internal/logread", "service/internal/pause", "service/internal/rename",
-	"service/internal/process/barrier.go", "service/internal/process/trim.go",
+	"service/internal/process/barrier.go", "service/internal/trim",
 	"service/internal/handover", "service/internal/letterclaim", "service/internal/sharedport",
 	"service/jobs",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "offsets/sqloffsets/outbox", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets/internal/origin",

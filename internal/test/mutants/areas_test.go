@@ -49,8 +49,14 @@ var areas = []area{
 	{
 		name:     "process",
 		files:    []string{"service/process*.go", "service/middleware.go", "service/grants.go", "service/internal/process/*.go"},
-		critical: []string{"service/internal/process/timers.go", "service/internal/process/trim.go", "service/internal/process/barrier.go"},
+		critical: []string{"service/internal/process/timers.go", "service/internal/process/barrier.go"},
 		tests:    []string{"service/internal/process", "service -test.run=Process|Timer|Expir|Middleware|Grants|Declar|WithoutKey|OnlyNewerFields|DefaultOptions"},
+	},
+	{
+		name:     "trim",
+		files:    []string{"service/kept.go", "service/internal/trim/*.go"},
+		critical: []string{"service/internal/trim/groups.go", "service/internal/trim/reader.go", "service/internal/trim/round.go"},
+		tests:    []string{"service/internal/trim", "service -test.run=Kept"},
 	},
 	{
 		name:  "explore",

@@ -1,0 +1,78 @@
+package trim
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/samsalog/samsa/internal/test/overlay"
+)
+
+var tryMistakes = flag.Bool("mistakes", false, "build the tests with planted bugs, and require that each is detected")
+
+func replace(file, old, replacement string) []overlay.Edit {
+	return overlay.Replace("service/internal/trim/"+file, old, replacement)
+}
+
+// The model finds the bugs that have Rules. The others need a situation that a test constructs.
+var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModel$", Seeds: 30, Bugs: []overlay.Bug{
+	{Name: "T1: the highest commit counts", Rules: "early lost",
+		Edits: replace("round.go", "offset < lowest", "offset > lowest")},
+	{Name: "T1: a group without a commit holds nothing", Rules: "early lost",
+		Edits: replace("round.go", "commit := r.commitIn(p.log.id)", "@\nif commit.Offset == 0 && len(readers) > 1 { continue }")},
+	{Name: "T1: the bound is one too high", Rules: "early lost",
+		Edits: replace("round.go", "min(lowest, info.Stable())", "min(lowest+1, info.Stable())")},
+	{Name: "T1: a missing commit is deleted as -1", Test: "NamedGroupWithoutCommit",
+		Edits: append(replace("reader.go", "offsets.Commit{Epoch: log.NoEpoch}", "offsets.Commit{Offset: -1, Epoch: log.NoEpoch}"),
+			replace("round.go", "before > info.Start &&", "before != info.Start &&")...)},
+	{Name: "T2: only named groups count", Rules: "early lost",
+		Edits: replace("round.go", "append(readers, others...)", "append(readers, others[:0]...)")},
+	{Name: "T2: a member without an assignment does not count", Test: "TopicsOfItsMembers",
+		Edits: replace("reader.go", "slices.ContainsFunc(r.members, subscribes)", "@ && false")},
+	{Name: "T2: a stopped reader of a pattern does not count", Test: "UnnamedGroup",
+		Edits: replace("reader.go", "info.Unstarted, pending", "info.Unstarted[:0], pending")},
+	{Name: "T2: a pending commit does not count", Test: "UnnamedGroup",
+		Edits: replace("groups.go", "resp.Pending", "nil")},
+	{Name: "T3: a group that cannot be described is skipped", Test: "AfterAnError",
+		Edits: replace("groups.go", "\t\treturn r, err\n\t})", "\t\t_ = err\n\t\treturn r, nil\n\t})")},
+	{Name: "T3: a failed search finds no group", Test: "AfterAnError",
+		Edits: replace("groups.go", "return !r.reads(topic) }), err", "return err != nil || !r.reads(topic) }), nil")},
+	{Name: "T3: the listing may omit hidden groups", Test: "MayBeHidden",
+		Edits: replace("groups.go", "AllGroupNames", "GroupNames")},
+	{Name: "T4: records are deleted without a delay", Rules: "early",
+		Edits: replace("round.go", "min(previous.bound.offset, offset)", "offset")},
+	{Name: "T4: rounds follow each other too soon", Rules: "early",
+		Edits: replace("trimmer.go", "sleep.For(ctx, Delay)", "sleep.For(ctx, Delay/10)")},
+	{Name: "T4: a reset during the delay is ignored", Test: "PreviousAndTheCurrent",
+		Edits: replace("round.go", "min(previous.bound.offset, offset)", "previous.bound.offset")},
+	{Name: "T5: the epoch of a commit is ignored", Test: "StaleCommit",
+		Edits: replace("round.go", "commit.Offset, commit.Epoch", "commit.Offset, log.NoEpoch")},
+	{Name: "T5: a commit beyond the end counts as the end", Test: "BeyondTheEnd",
+		Edits: replace("round.go", "\t\t\toffset = 0", "\t\t\toffset = info.HighWatermark")},
+	{Name: "T6: a bound outlives its log", Test: "ReplacedLog",
+		Edits: replace("round.go", " && previous.bound.of == p.log", "")},
+	{Name: "T6: a bound outlives a loss of records", Test: "ReplacedLog",
+		Edits: replace("round.go", "incarnation{id, r.router.LossyEpoch(id)}", "incarnation{id, 0}")},
+	{Name: "T6: a deletion goes by the topic's name", Test: "ReplacedLog",
+		Edits: replace("round.go", "if p.incarnationOf(id) != p.log {", "if p.log.id = id; p.incarnationOf(id) != p.log {")},
+	{Name: "T7: the name of a process stands for its main group", Rules: "freed",
+		Edits: replace("groups.go", "isProcess && !r.reads(topic)", "@ && false")},
+	{Name: "T7: any name stands for an input group", Test: "NameOfAProcess",
+		Edits: replace("groups.go", "isProcess && !r.reads(topic)", "(isProcess || true) && !r.reads(topic)")},
+	{Name: "T7: a commit that was taken over counts", Test: "NameOfAProcess",
+		Edits: replace("reader.go", "!deploy.IsRetired(c.Commit.Metadata)", "@ || true")},
+	{Name: "T8: a compacted topic is trimmed", Test: "OtherKindsOfTopics",
+		Edits: replace("round.go", "topic.Config.Compact || ", "")},
+	{Name: "T8: a key history is trimmed", Test: "OtherKindsOfTopics",
+		Edits: replace("round.go", " || topic.Config.KeyHistory", "")},
+	{Name: "T8: a topic is trimmed during its restore", Test: "DuringItsRestore",
+		Edits: replace("round.go", `r.router.RestoreMark(topic.ID) != ""`, "false")},
+}}
+
+func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }
+
+func TestMistakesAreDetected(t *testing.T) {
+	if !*tryMistakes {
+		t.Skip("-mistakes is not set")
+	}
+	mistakeSuite.Detect(t)
+}

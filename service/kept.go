@@ -1,0 +1,107 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/service/internal/trim"
+)
+
+// KeepUntilHandled returns a copy of t that is a work queue: a record stays until each of the groups has committed
+// past it, however long that takes, and is deleted one to two minutes later. The name of a [Process] stands for
+// the group of its inputs. Further calls add groups. A zero Retention or RetentionBytes in Settings then means no limit.
+//
+// Any other group that reads the topic holds records too, but a consumer without a group does not. Deploy a new
+// name to all instances before its group starts. Neither a reset nor a restored database can replay deleted records.
+//
+// Every App that uses the topic deletes records, even if it only sends. Without the grant [samsa.MayTrim], or
+// if a group holds a record for over an hour, it logs a warning. If there are no groups, or the topic is
+// compacted or has KeyHistory, [App.Run] and [Topic.Send] fail.
+func (t Topic[T]) KeepUntilHandled(groups ...string) Topic[T] {
+	all := append([]string{}, t.HandledBy...) // never nil, so that the App detects a lack of groups
+	all = append(all, groups...)
+	slices.Sort(all)
+	t.HandledBy = slices.Compact(all)
+	return t
+}
+
+// declaredSettings returns Settings with the defaults that HandledBy implies.
+func (t Topic[T]) declaredSettings() samsa.TopicConfig {
+	settings := t.Settings
+	if t.HandledBy != nil {
+		settings.Retention = cmp.Or(settings.Retention, -1)
+		settings.RetentionBytes = cmp.Or(settings.RetentionBytes, -1)
+	}
+	return settings
+}
+
+func (d declaration) isKept() bool { return d.handledBy != nil }
+
+func (d declaration) validateKeeping() error {
+	if !d.isKept() {
+		return nil
+	}
+	if len(d.handledBy) == 0 {
+		return fmt.Errorf("%w: KeepUntilHandled has no groups; name each group that must handle the records", samsa.ErrInvalidTopic)
+	}
+	if i := slices.IndexFunc(d.handledBy, func(name string) bool { return cluster.ValidateGroupName(name) != nil }); i >= 0 {
+		return fmt.Errorf("%w: KeepUntilHandled has %.300q, which cannot be the name of a group", samsa.ErrInvalidTopic, d.handledBy[i])
+	}
+	if owner, role := topics.ParseName(d.name); role != topics.Application {
+		return fmt.Errorf("%w: Samsa uses this name for a topic of %q; remove KeepUntilHandled, or choose another name", samsa.ErrInvalidTopic, owner)
+	}
+	return d.checkKeepable(d.settings)
+}
+
+// checkKeepable rejects the declared or stored settings of a kept topic whose readers need handled records too.
+func (d declaration) checkKeepable(c samsa.TopicConfig) error {
+	if d.isKept() && (c.Compact || c.CompactAndDelete || c.KeyHistory) {
+		return fmt.Errorf("%w: KeepUntilHandled would delete the values of a topic that is compacted or has KeyHistory; remove it, or use another topic",
+			samsa.ErrInvalidTopic)
+	}
+	return nil
+}
+
+type trimmerKey struct{}
+
+// startTrimming adds a kept topic to the one trimmer of the App. That is a resource, not a part, because an App may
+// send without Run.
+func (a *App) startTrimming(ctx context.Context, d declaration) error {
+	if !d.isKept() {
+		return nil
+	}
+	target := trim.Target{Topic: d.name, Groups: slices.Clone(d.handledBy), Shared: true}
+	var running sync.WaitGroup
+	trimmer, err := resource(ctx, a, trimmerKey{}, func(ctx context.Context) (*trim.Trimmer, error) {
+		trimmer := trim.New(a.client, a.warnOfKeptRecords, target)
+		running.Go(func() { trimmer.Run(ctx) })
+		return trimmer, nil
+	}, func(*trim.Trimmer) error {
+		running.Wait()
+		return nil
+	})
+	if err == nil {
+		trimmer.Add(target)
+	}
+	return err
+}
+
+func (a *App) warnOfKeptRecords(s trim.Stall) {
+	if s.Err == nil {
+		a.logger.Warn("records kept for a group that has not handled them", "topic", s.Topic, "group", s.Group,
+			"remedy", "start or fix the group; if it is obsolete, delete it, and remove its name from KeepUntilHandled")
+		return
+	}
+	remedy := "fix the cause; the topic keeps growing until then"
+	if errors.Is(s.Err, samsa.ErrDenied) {
+		remedy = fmt.Sprintf("run `samsa acl grant PRINCIPAL %s %s`; the topic keeps growing until then", samsa.MayTrim, s.Topic)
+	}
+	a.logger.Warn("handled records not deleted", "topic", s.Topic, "error", s.Err, "remedy", remedy)
+}
