@@ -51,6 +51,10 @@ func Handle[T any](app *service.App, group string, topic service.Topic[T], db *s
 		app.Go(group+" in SQL", func(context.Context) error { return errors.New("the database is nil") })
 		return
 	}
+	if topic.HandledBy != nil {
+		app.Logger().Warn("a restored database cannot replay the records of this topic, which are deleted once they are handled",
+			"group", group, "topic", topic.Codec.Name, "remedy", "replace KeepUntilHandled with a Retention that outlasts the database's backups")
+	}
 	service.Handle(app, group, topic, call, append(slices.Clip(options), func(cfg *handle.Config) { h.cfg = *cfg })...)
 	app.Go(group+" in SQL", func(ctx context.Context) error {
 		var watching sync.WaitGroup

@@ -520,3 +520,13 @@ func TestHandleCreatesItsTablesAgain(t *testing.T) {
 		s.requireBookedSoon(1, 2)
 	})
 }
+
+func TestHandleWarnsOfATopicThatDeletesHandledRecords(t *testing.T) {
+	inVirtualTime(t, func(s *site) {
+		const warning = "a restored database cannot replay"
+		Handle(s.open().App, "billing", payments, s.db, book)
+		require.NotContains(s, s.log.String(), warning)
+		Handle(s.open().App, "billing", payments.KeepUntilHandled("billing"), s.db, book)
+		require.Regexp(s, "WARN.*"+warning+".* group=billing topic=payments", s.log.String())
+	})
+}
