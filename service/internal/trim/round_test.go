@@ -1,6 +1,7 @@
 package trim
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -268,7 +269,9 @@ func TestBoundIsVoidInAReplacedLog(t *testing.T) {
 					interrupted = f.partitionRound()
 				})
 				synctest.Wait()
-				require.ErrorIs(f.t, interrupted.deleteBefore(f.t.Context(), 8), errReplaced)
+				ctx, cancel := context.WithTimeout(f.t.Context(), roundTimeout)
+				defer cancel()
+				require.ErrorIs(f.t, interrupted.deleteBefore(ctx, 8), errReplaced)
 				f.commit("work", at(8))
 				f.step()
 				f.requireStart(0)
