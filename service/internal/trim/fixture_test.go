@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 )
 
@@ -101,7 +102,11 @@ func (f *fixture) create(topic string) {
 	f.send(topic, 0, 10)
 }
 
+// sync shows the changes of admin to the dialled client.
+func (f *fixture) sync() { f.must(unexported.Router(f.Client()).Sync(f.t.Context())) }
+
 func (f *fixture) send(topic string, p samsa.PartitionID, n int) {
+	f.sync()
 	producer, err := f.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	f.must(err)
 	for range n {
@@ -121,7 +126,7 @@ func (f *fixture) commit(group string, positions ...samsa.Position) {
 }
 
 func (f *fixture) step() need {
-	synctest.Wait() // for the client's view
+	f.sync()
 	return f.trimmer.step(f.t.Context())
 }
 
