@@ -200,6 +200,7 @@ func TestRoundSearchesTheGroupsOnceForAllTopics(t *testing.T) {
 		mail.Topic = "mail"
 		f.commit("work", at(8), mail)
 		f.commit("other", at(9))
+		time.Sleep(Delay) // a coordinator that is still loading would cause retries
 		count := func() int64 {
 			f.requests.Store(0)
 			f.onRequest(func(r samsa.Request) error {
