@@ -74,6 +74,7 @@ func TestTrimmerSleepsWhileAnIdleGroupHoldsTheRecords(t *testing.T) {
 func TestTrimmerOfAPrivateTopicSleepsUntilItIsWoken(t *testing.T) {
 	withFixture(t, private, func(f *fixture) {
 		f.run()
+		time.Sleep(Delay) // the first round may have to wait for a coordinator
 		require.Zero(f.t, f.requestsDuring(3*time.Hour))
 		f.commit("work", at(4))
 		f.trimmer.Wake()
