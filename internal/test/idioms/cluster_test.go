@@ -21,17 +21,18 @@ var quiet = slog.New(slog.DiscardHandler)
 
 // A cluster has brokers on disks in memory. It is also a transport that counts its traffic.
 type cluster struct {
-	t       *testing.T
-	network *transport.Network
-	voters  []samsa.Voter
-	disks   []*logtest.Disk
-	brokers []*samsa.Broker
+	t         *testing.T
+	network   *transport.Network
+	voters    []samsa.Voter
+	disks     []*logtest.Disk
+	brokers   []*samsa.Broker
+	diskLimit int64
 
 	bytes, requests atomic.Int64
 }
 
-func startCluster(t *testing.T, size int) *cluster {
-	c := &cluster{t: t, network: transport.NewNetwork(), brokers: make([]*samsa.Broker, size)}
+func startCluster(t *testing.T, size int, diskLimit int64) *cluster {
+	c := &cluster{t: t, diskLimit: diskLimit, network: transport.NewNetwork(), brokers: make([]*samsa.Broker, size)}
 	for i := range size {
 		c.voters = append(c.voters, samsa.Voter{ID: samsa.BrokerID(i + 1), Addr: fmt.Sprint(i + 1)})
 		c.disks = append(c.disks, logtest.NewDisk(log.NewMemFS()))
@@ -55,6 +56,7 @@ func startCluster(t *testing.T, size int) *cluster {
 func (c *cluster) open(i int) (err error) {
 	c.brokers[i], err = samsa.Open(context.Background(), samsa.Config{
 		ID: c.voters[i].ID, Addr: c.voters[i].Addr, Voters: c.voters, Transport: c, Dir: "data", FS: c.disks[i], Logger: quiet,
+		DiskLimit: c.diskLimit,
 	})
 	return err
 }

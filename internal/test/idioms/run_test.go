@@ -29,6 +29,7 @@ type program struct {
 	inputs     []string         // topics that get the condition's records
 	hasUrgent  bool             // the topic urgent gets a few records meanwhile
 	outputs    []string         // topics that start empty
+	diskLimit  int64            // of each broker; zero means none
 	prepare    func(*run) error // before the clock starts
 	checks     []func(*run) error
 	conditions []condition
@@ -96,7 +97,7 @@ func prepareRun(ctx context.Context, t *testing.T, p program, c condition) *run 
 	if c.replicated {
 		brokers = 3
 	}
-	r := &run{condition: c, ctx: ctx, cluster: startCluster(t, brokers)}
+	r := &run{condition: c, ctx: ctx, cluster: startCluster(t, brokers, p.diskLimit)}
 	r.admin = r.cluster.dial(r.cluster.network)
 	total := c.records * max(1, len(p.inputs))
 	if p.hasUrgent {

@@ -69,8 +69,14 @@ func TestUpdateOfTheManualStoresEachIDOnce(t *testing.T) {
 func requireFirstBlockPasses(t *testing.T, guide, source, test string) {
 	t.Helper()
 	page := readPages(t)[filepath.Join(root, "docs", "build", guide)]
+	requireTestPasses(t, source+goBlockPattern.FindStringSubmatch(page)[1], test)
+}
+
+// requireTestPasses runs the source of a test file.
+func requireTestPasses(t *testing.T, source, test string) {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "page_test.go")
-	require.NoError(t, os.WriteFile(file, []byte(source+goBlockPattern.FindStringSubmatch(page)[1]), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte(source), 0o600))
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-v", file).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "--- PASS: "+test)

@@ -65,6 +65,7 @@ func thank(ctx context.Context, customer string) error
 func isOperator(*http.Request) bool
 type Order struct{ Customer, Item string }
 type Invoice struct{ Item string }
+type Job struct{ Tenant, File string }
 func runBilling(context.Context, *samsa.Client) error
 `
 
