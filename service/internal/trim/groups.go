@@ -27,7 +27,7 @@ type groupCache struct {
 
 func newGroupCache(ctx context.Context, router *cluster.Router) *groupCache {
 	c := &groupCache{ctx: ctx, router: router, byName: make(map[string]func() (reader, error))}
-	c.all = sync.OnceValues(c.search)
+	c.all = once(c.search)
 	return c
 }
 
@@ -71,7 +71,7 @@ func (c *groupCache) search() ([]reader, error) {
 func (c *groupCache) get(name string) (reader, error) {
 	c.mu.Lock()
 	if c.byName[name] == nil {
-		c.byName[name] = sync.OnceValues(func() (reader, error) { return c.describe(name) })
+		c.byName[name] = once(func() (reader, error) { return c.describe(name) })
 	}
 	describe := c.byName[name]
 	c.mu.Unlock()
@@ -97,4 +97,16 @@ func (c *groupCache) describe(name string) (reader, error) {
 	}
 	info.Commits = resp.Partitions
 	return newReader(name, info, resp.Pending), err
+}
+
+// once is like [sync.OnceValues], but other callers wait on a channel. f makes requests, and a wait for a mutex
+// would stop the clock of a synctest bubble.
+func once[T any](f func() (T, error)) func() (T, error) {
+	turn := make(chan struct{}, 1)
+	f = sync.OnceValues(f)
+	return func() (T, error) {
+		turn <- struct{}{}
+		defer func() { <-turn }()
+		return f()
+	}
 }

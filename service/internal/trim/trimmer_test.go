@@ -34,6 +34,19 @@ func TestTrimmerDeletesOneToTwoMinutesAfterTheCommit(t *testing.T) {
 	}
 }
 
+// The partitions of a round wait for one description of each group. If they did so on a mutex, this test would hang.
+func TestRoundLetsVirtualTimePass(t *testing.T) {
+	withFixture(t, shared, func(f *fixture) {
+		f.must(f.admin.AddPartitions(f.t.Context(), jobs, 2))
+		f.send(jobs, 1, 10)
+		second := at(5)
+		second.Partition = 1
+		f.commit("work", at(4), second)
+		f.Delay(0, 1, time.Millisecond)
+		f.requireTrimmedTo(4, 5)
+	})
+}
+
 func TestTrimmerSleepsUntilASharedTopicHasARecord(t *testing.T) {
 	withFixture(t, shared, func(f *fixture) {
 		requireDeleted := func(commit samsa.Position, want ...samsa.Offset) {
