@@ -54,7 +54,7 @@ func (n *Node) logConfig(t partition.TopicConfig) log.Config {
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch,
 		Memory: n.tailCache, Flushes: n.flushLimit, Files: n.fileLimit, Space: n.diskSpace,
 		// Retention stops at an open transaction, so its coordinator must be able to store the verdict.
-		UseReservedDiskSpace: t.Name == control.OffsetsTopic || isWaitTopic(&t) || isCronTopic(&t),
+		UseReservedDiskSpace: t.Name == control.OffsetsTopic || isWaitTopic(&t) || isDeadLetterTopic(&t) || isCronTopic(&t),
 	}
 	if n.cfg.InMemory {
 		c.ZerosAhead = -1

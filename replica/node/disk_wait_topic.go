@@ -20,12 +20,19 @@ func isCronTopic(t *partition.TopicConfig) bool {
 	return role == topics.Cron
 }
 
+// isDeadLetterTopic reports whether a topic has a group's dead letters. They share the reserved disk space
+// too, because a record that cannot become one holds the commit, and so the deletion of handled records.
+func isDeadLetterTopic(t *partition.TopicConfig) bool {
+	_, role := topics.ParseName(t.Name)
+	return role == topics.DeadLetters
+}
+
 // maxSlotBatchBytes exceeds the batch of a slot with the longest schedule and job name.
 const maxSlotBatchBytes = 4 << 10
 
-// CheckSpace limits the jobs in wait topics, and batches in a cron topic that are too large for a slot, to an
-// eighth of the space that is kept free. That is half of what the log allows, and leaves the other half for
-// tombstones, slots and commits.
+// CheckSpace limits dead letters to an eighth of the space that is kept free. That is half of what the log
+// allows, and leaves the other half for tombstones, slots and commits. The jobs in wait topics, and batches in a
+// cron topic that are too large for a slot, get a sixteenth, so that they leave space for dead letters.
 func (h replicaCallbacks) CheckSpace(b log.Batch) error {
 	if !h.replica.limitsSpaceOf(b) {
 		return nil
@@ -35,8 +42,13 @@ func (h replicaCallbacks) CheckSpace(b log.Batch) error {
 	if !ok {
 		return nil
 	}
+	kept := h.replica.env.keptFreeBytes
+	share := kept / 16
+	if isDeadLetterTopic(&h.replica.Topic) {
+		share = kept / 8
+	}
 	free, err := disk.Room(cfg.Dir)
-	if kept := h.replica.env.keptFreeBytes; err == nil && free-int64(len(b)) < kept-kept/8 && !onlyTombstones(b) {
+	if err == nil && free-int64(len(b)) < kept-share && !onlyTombstones(b) {
 		return &log.FullError{Dir: cfg.Dir, Room: free, Reserve: kept}
 	}
 	return nil // the log handles a disk that cannot report its free space
@@ -45,7 +57,7 @@ func (h replicaCallbacks) CheckSpace(b log.Batch) error {
 // limitsSpaceOf reports whether CheckSpace applies to a batch.
 func (r *Replica) limitsSpaceOf(b log.Batch) bool {
 	tooLargeForSlot := len(b) > maxSlotBatchBytes && isCronTopic(&r.Topic)
-	return (isWaitTopic(&r.Topic) || tooLargeForSlot) && !b.Control()
+	return (isWaitTopic(&r.Topic) || isDeadLetterTopic(&r.Topic) || tooLargeForSlot) && !b.Control()
 }
 
 func onlyTombstones(b log.Batch) bool {

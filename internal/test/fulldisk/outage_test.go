@@ -327,14 +327,29 @@ func TestScheduledRecordsRunFromMemoryOnFullDisk(t *testing.T) {
 	})
 }
 
+// rejectOneOnFullDisk ends an outage with so many of the 32 MiB left that the broker keeps free.
+func (q *queue) rejectOneOnFullDisk(freeBytes int64) {
+	q.keys = 1000
+	q.rejected = 100
+	q.disk.Limit(q.disk.Used() + 48<<20)
+	q.storeSomeAndFill()
+	q.disk.Limit(q.disk.Used() + freeBytes)
+	q.down.Store(false)
+	time.Sleep(3 * time.Minute)
+	require.Equal(q.t, int(q.sent), q.countAttempted())
+}
+
+// Waiting records may use 2 MiB of that space, and dead letters 4 MiB.
+func TestDeadLetterFitsOnFullDisk(t *testing.T) {
+	withQueue(t, func(*host) {}, func(q *queue) {
+		q.rejectOneOnFullDisk(29 << 20)
+		require.Equal(q.t, q.sent, q.committed())
+	})
+}
+
 func TestUnwrittenDeadLetterHoldsOnlyTheCommit(t *testing.T) {
-	withQueue(t, limitDisk, func(q *queue) {
-		q.keys = 1000
-		q.rejected = 100
-		q.storeSomeAndFill()
-		q.down.Store(false)
-		time.Sleep(3 * time.Minute)
-		require.Equal(q.t, int(q.sent), q.countAttempted())
+	withQueue(t, func(*host) {}, func(q *queue) {
+		q.rejectOneOnFullDisk(25 << 20)
 		require.Equal(q.t, q.rejected, q.committed())
 		_, err := q.client.Topic("jobs").Partition(0).DeleteBefore(q.ctx(), q.rejected)
 		require.NoError(q.t, err)
