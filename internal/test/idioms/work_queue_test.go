@@ -106,7 +106,7 @@ type upload struct {
 	Body string
 }
 
-// The server is down for the first minute. An upload that does not fit on the disk is discarded.
+// The server is down for the first minute. The agent gives up at the first upload that does not fit on the disk.
 func queueUploadsUntilTheDiskIsFull(r *run) error {
 	uploads := service.JSON[upload]("uploads", nil).With(samsa.TopicConfig{Partitions: r.partitions})
 	register := func(app *service.App) {
@@ -119,18 +119,25 @@ func queueUploadsUntilTheDiskIsFull(r *run) error {
 		}, service.MaxOutage(time.Hour))
 	}
 	return r.serveWhile(register, func(app *service.App) error {
+		var refusal error
 		for id := range r.records {
-			if err := uploads.Send(r.ctx, app, upload{id, filler[:r.valueBytes]}); err != nil {
+			if refusal == nil {
+				refusal = uploads.Send(r.ctx, app, upload{id, filler[:r.valueBytes]})
+				time.Sleep(100 * time.Millisecond)
+			}
+			if refusal != nil {
 				r.discard(id)
 			}
-			time.Sleep(100 * time.Millisecond)
+		}
+		if refusal == nil {
+			return errors.New("the disk has not filled up")
 		}
 		<-r.untilDone.Done()
 		return nil
 	})
 }
 
-// noneLost requires that every record that was not discarded was finished once, and that some were.
+// noneLost requires that every record that was not discarded was finished once, including the first.
 func noneLost(r *run) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
