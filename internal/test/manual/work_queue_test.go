@@ -85,7 +85,7 @@ func testKept(t *testing.T, c *samsatest.Cluster) {
 	for _, p := range c.Client().Topic("uploads").Partitions() {
 		first, end, err := p.Bounds(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, end, first)
+		require.Equal(t, end.Offset, first)
 	}
 }
 
