@@ -194,8 +194,8 @@ func (p partitionRound) lowestCommit(ctx context.Context, readers []reader, info
 func (p partitionRound) requestInfo(ctx context.Context) (info partition.InfoResponse, err error) {
 	err = p.askLeader(ctx, func(ctx context.Context, leader partition.BrokerID) (_ partition.Code, err error) {
 		info, err = p.router.Info(ctx, leader, partition.InfoRequest{ID: p.log.id, FindNext: p.target.Shared})
-		if state, _ := p.router.View.State(p.log.id); err == nil && info.Code == partition.OK && info.Epoch > state.Epoch {
-			return partition.NotLeader, nil // the view does not know yet whether that election has lost records
+		if state, _ := p.router.View.State(p.log.id); info.Epoch > state.Epoch {
+			return partition.NotLeader, err // the view does not know yet whether that election has lost records
 		}
 		return info.Code, err
 	})

@@ -2,6 +2,7 @@ package trim
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -177,6 +178,48 @@ func TestRoundDeletesNothingAfterAnError(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The commits of a group without members come from a second request.
+func TestRoundDeletesNothingIfCommitsAreNotReadable(t *testing.T) {
+	withFixture(t, shared, func(f *fixture) {
+		f.commit("work", at(8))
+		f.commit("other", at(3))
+		var requests atomic.Int64
+		f.deny(func(r samsa.Request) bool { return r.Group == "other" && requests.Add(1) > 1 })
+		_, err := f.partitionRound().groups.describe("other")
+		require.ErrorIs(f.t, err, samsa.ErrDenied)
+	})
+}
+
+func TestRoundExaminesGroupsOnlyIfThatCanFreeRecords(t *testing.T) {
+	withFixture(t, shared, func(f *fixture) {
+		requireOutcome := func(holder string) {
+			o := f.trimmer.outcomes[at(0).TopicPartition]
+			require.NoError(f.t, o.err)
+			require.Equal(f.t, holder, o.holder)
+		}
+		f.commit("work", at(4))
+		f.commit("other", at(4))
+		f.requireTrimmedTo(4)
+		f.deny(func(r samsa.Request) bool { return r.Group == "other" })
+		f.step()
+		requireOutcome("work")
+
+		f.onRequest(nil)
+		f.commit("work", at(6))
+		f.commit("other", at(6))
+		f.step()
+		requireOutcome("work")
+
+		f.commit("work", at(10))
+		f.commit("other", at(10))
+		f.step()
+		require.Equal(f.t, afterRecord, f.step())
+		f.deny(func(r samsa.Request) bool { return r.Group != "" })
+		f.step()
+		requireOutcome("")
+	})
 }
 
 func TestRoundDeletesNothingWhileGroupsMayBeHidden(t *testing.T) {
