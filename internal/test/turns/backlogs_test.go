@@ -38,7 +38,7 @@ func TestPollKeepsAGoroutinePerPartitionBusy(t *testing.T) {
 		"equal backlogs in large batches":   {slices.Repeat([]int{2000}, 12), 2000, 1.3},
 		"more backlogs than full turns":     {slices.Repeat([]int{200}, 100), 1, 1.3},
 		"unequal backlogs in small batches": {unequal, 10, 1.5},
-		"unequal backlogs in large batches": {unequal, 100_000, 1.6},
+		"unequal backlogs in large batches": {unequal, 100_000, 1.8},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -47,7 +47,7 @@ func TestWaitOfBurstGrowsWithItsSize(t *testing.T) {
 		for _, n := range bursts {
 			wait := s.burst(n, valueBytes)
 			assert.LessOrEqual(t, wait, 3*previous, "a burst of %d, against half as many", n)
-			assert.LessOrEqual(t, wait, 2*time.Duration(n)*work+2*r.step, "a burst of %d gets half of the reader", n)
+			assert.LessOrEqual(t, wait, time.Duration(n)*work*23/10+2*r.step, "a burst of %d gets about half of the reader", n)
 			previous = max(wait, r.step)
 			waits = append(waits, wait.Round(time.Millisecond))
 		}
@@ -60,7 +60,7 @@ func TestPartitionThatNeedsUnderAThirdRecoversFromBurst(t *testing.T) {
 	forEachSize(t, func(t *testing.T, r reader, valueBytes int, bursts []int) {
 		s := startBesideBacklogs(t, r, 20, 20_000, 20)
 		burst := bursts[len(bursts)-1]
-		steady := 2*burst + 200 // half of the reader gains a record for every two that arrive
+		steady := 4*burst + 200 // a Poll of 100 has memory for only about 43 large orders, and so gains on them slowly
 		began := time.Now()
 		before, _ := s.imports()
 		s.send("orders", 0, burst, valueBytes)

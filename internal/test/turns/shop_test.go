@@ -38,12 +38,12 @@ type shop struct {
 func newShop(t *testing.T, backlogs int) *shop {
 	s := &shop{T: t, imported: make([]int, backlogs)}
 	network, quiet := transport.NewNetwork(), slog.New(slog.DiscardHandler)
-	broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "broker", Transport: network, Logger: quiet})
+	broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "broker", Transport: network, Logger: quiet, MemoryLimit: 4 << 30})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	s.local = broker.Client()
 	require.NoError(t, s.local.CreateTopic(t.Context(), samsa.TopicConfig{Name: "imports", Partitions: backlogs}))
-	require.NoError(t, s.local.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))
+	require.NoError(t, s.local.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders", RetentionBytes: -1}))
 	s.producer, err = s.local.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
 
