@@ -62,8 +62,6 @@ func (p *server) changeJob(ctx context.Context, a Action, from query) (next quer
 	switch {
 	case errors.Is(err, samsa.ErrOutcomeUnknown), err != nil && ctx.Err() != nil:
 		return nil, errors.New("The request was not confirmed in time, and may have taken effect. Look at the job again.")
-	case errors.Is(err, samsa.ErrUnsupported):
-		return nil, inputError(p.hideJobError(err).Error())
 	case err != nil && !errors.Is(err, jobs.ErrUnknownJob):
 		return nil, p.hideJobError(err)
 	}

@@ -1,7 +1,6 @@
 package page_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,11 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
-	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
@@ -186,28 +183,5 @@ func TestDistantJobIsDueInYears(t *testing.T) {
 		require.NoError(s, service.JSON("orders", func(key string) string { return key }).Send(s.Context(), app, "far", service.At(due)))
 		require.NoError(s, app.Close())
 		require.Contains(s, s.jobsText("state", "scheduled"), "due in 7,999 years")
-	})
-}
-
-func TestActionOnJobInBacklogIsRejectedWithItsReason(t *testing.T) {
-	withSiteInVirtualTime(t, func(s *testSite, c *samsatest.Cluster) {
-		s.createTopic(samsa.TopicConfig{Name: "orders"})
-		last := samsa.Record{Topic: "orders", Headers: []samsa.Header{{Key: "samsa-job-id", Value: []byte("last")}}}
-		s.produceRecords(append(slices.Repeat([]samsa.Record{{Topic: "orders"}}, 1000), last)...)
-		defer c.Go(s, func(ctx context.Context) error {
-			return handle.Run(ctx, s.client, handle.Config{Group: "mail", Topics: []string{"orders"}, Workers: 1}, func(context.Context, samsa.Record) error {
-				time.Sleep(time.Second)
-				return nil
-			})
-		})()
-		time.Sleep(10 * time.Second)
-		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableJobActions: true})
-		token := regexp.MustCompile(`name="job" value="([^"]+)"`).FindStringSubmatch(s.get(200, "jobs", "mail", "id", "last"))
-		require.NotNil(s, token)
-		for _, kind := range []page.Kind{page.CancelJob, page.RunJob} {
-			resp := s.post("", url.Values{"action": {string(kind)}, "group": {"mail"}, "job": {token[1]}})
-			require.Equal(s, http.StatusBadRequest, resp.Code)
-			require.Contains(s, resp.Body.String(), "a job in their backlog cannot be canceled")
-		}
 	})
 }
