@@ -125,8 +125,37 @@
 //
 // # API stability
 //
-// Every exported name of every importable package stays in later releases. That includes the packages
-// whose summary says "engine internals", which implement the broker and the clients. Their structs may
-// gain fields, so name the fields in literals. Applications need their types only through the aliases,
-// fields and results of the other packages.
+// The compatibility promise covers the samsa command, this package, and the following ones:
+//
+//   - Services: [github.com/samsalog/samsa/service],
+//     [github.com/samsalog/samsa/service/handle],
+//     [github.com/samsalog/samsa/service/jobs] and
+//     [github.com/samsalog/samsa/service/watermill].
+//   - Monitoring: [github.com/samsalog/samsa/service/health],
+//     [github.com/samsalog/samsa/service/ops],
+//     [github.com/samsalog/samsa/service/ops/page] and
+//     [github.com/samsalog/samsa/service/otel].
+//   - Backups: [github.com/samsalog/samsa/service/backup],
+//     [github.com/samsalog/samsa/service/backup/s3] and
+//     [github.com/samsalog/samsa/service/backup/storetest].
+//   - SQL: [github.com/samsalog/samsa/offsets/sqloffsets],
+//     [github.com/samsalog/samsa/offsets/sqloffsets/outbox] and
+//     [github.com/samsalog/samsa/offsets/sqloffsets/sqlservice].
+//   - Networks: [github.com/samsalog/samsa/transport],
+//     [github.com/samsalog/samsa/transport/tcp] and
+//     [github.com/samsalog/samsa/transport/transporttest].
+//   - Kafka: [github.com/samsalog/samsa/transport/kafka] and
+//     [github.com/samsalog/samsa/transport/kafka/remote].
+//   - A single log: [github.com/samsalog/samsa/log],
+//     [github.com/samsalog/samsa/log/vfs] and
+//     [github.com/samsalog/samsa/log/logtest].
+//   - Tests: [github.com/samsalog/samsa/samsatest] and
+//     [github.com/samsalog/samsa/transport/kafka/kafkatest].
+//
+// It includes the fields and documented methods of the types that these packages reach through
+// aliases, fields and results. If a release removes or changes any of that, docs/run/upgrading.md
+// has the step to take. Structs may gain fields, so name the fields in literals.
+//
+// The examples, and the packages whose summary says "(engine internals)", change freely. Some of
+// the packages above are separate modules that use the engine, so upgrade all Samsa modules together.
 package samsa

@@ -82,7 +82,8 @@ func TestRestrictedFoldersHaveOnlyTheirListedImporters(t *testing.T) {
 func TestExamplesImportOnlyPackagesForApplications(t *testing.T) {
 	forEachImport(t, func(file, from, to string) {
 		issuesCertificates := from == "examples/compare" && to == "internal/host/certs"
-		if contains("examples", from) && !issuesCertificates && (isInternal("/"+to) || isEnginePackage("samsa/"+to)) {
+		isForApplications := to == "samsa" || (!isInternal("/"+to) && !isEnginePackage("samsa/"+to))
+		if contains("examples", from) && !issuesCertificates && !isForApplications {
 			t.Errorf("%s imports %s", file, to)
 		}
 	})

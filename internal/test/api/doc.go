@@ -1,3 +1,3 @@
 // Package api checks the source of all modules against the rules of the repository: the layers of
-// imports, the purity of protocol code, and the API of each release. It contains only tests.
+// imports, the purity of protocol code, and the promised API. It contains only tests.
 package api

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/samsalog/samsa/internal/test/promise"
 	"github.com/stretchr/testify/require"
 )
 
@@ -22,17 +23,19 @@ func TestBreakingChangesFollowCompatibilityRules(t *testing.T) {
 		{"new function", "func F()", "func F(); func G()", ""},
 		{"removed function", "func F()", "", "func samsa.F"},
 		{"renamed parameter", "func F(a int)", "func F(b int)", ""},
-		{"new variadic parameter", "func F()", "func F(...int)", "now: func samsa.F"},
+		{"new variadic parameter", "func F()", "func F(...int)", `is now "func samsa.F`},
+		{"changed constant", "const C = 0", "const C = 1", "const samsa.C"},
 		{"renamed type with alias", "type T struct{ A int }", "type N struct{ A int }; type T = N", ""},
 		{"receiver becomes pointer", "type T []int; func (T) M()", "type T []int; func (*T) M()", "method samsa.T.M"},
 
-		{"second field", "type T struct{ A int }", "type T struct{ A, B int }", "new field samsa.T.B"},
-		{"third field", "type T struct{ A, B int }", "type T struct{ A, B, C int }", "new field samsa.T.C"},
+		{"second field", "type T struct{ A int }", "type T struct{ A, B int }", "unkeyed-literal samsa.T"},
+		{"third field", "type T struct{ A, B int }", "type T struct{ A, B, C int }", "unkeyed-literal samsa.T"},
+		{"swapped fields", "type T struct{ A, B int }", "type T struct{ B, A int }", "unkeyed-literal samsa.T"},
 		{"fourth field", "type T struct{ A, B, C int }", "type T struct{ A, B, C, D int }", ""},
 		{"first field", "type T struct{}", "type T struct{ A int }", ""},
-		{"embedded field", "type T struct{ A int }", "type E int; type T struct{ A int; E }", "new field samsa.T.E"},
-		{"field of generic type", "type T[P any] struct{ A P }", "type T[P any] struct{ A, B P }", "new field samsa.T.B"},
-		{"field of renamed type", "type T struct{ A int }", "type N struct{ A, B int }; type T = N", "new field samsa.T.B"},
+		{"embedded field", "type T struct{ A int }", "type E int; type T struct{ A int; E }", "unkeyed-literal samsa.T"},
+		{"field of generic type", "type T[P any] struct{ A P }", "type T[P any] struct{ A, B P }", "unkeyed-literal samsa.T"},
+		{"field of renamed type", "type T struct{ A int }", "type N struct{ A, B int }; type T = N", "unkeyed-literal samsa.T"},
 		{"field beside a hidden one", "type T struct{ A, b int }", "type T struct{ A, b, C int }", ""},
 		{"incomparable field", "type T struct{ A, B, C int }", "type T struct{ A, B, C int; D []int }", "comparable samsa.T"},
 		{"hidden incomparable field", "type T struct{ A, b int }" + byPointer, "type T struct{ A, b int; c []int }" + byPointer, "comparable samsa.T"},
@@ -48,38 +51,39 @@ func TestBreakingChangesFollowCompatibilityRules(t *testing.T) {
 		{"method of sealed interface", "type I interface{ a() }", "type I interface{ a(); B() }", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			released := promisedAPI(sourceOf(t, map[string]string{".": "package samsa; " + tt.before}))
-			requireProblem(t, tt.want, breakingChanges(released, sourceOf(t, map[string]string{".": "package samsa; " + tt.after})))
+			before := sourceOf(t, map[string]string{".": "package samsa; " + tt.before})
+			after := sourceOf(t, map[string]string{".": "package samsa; " + tt.after})
+			requireProblem(t, tt.want, breakingChanges(promise.List{Lines: promisedAPI(before)}, after, ""))
 		})
 	}
 }
 
-func TestEngineExportProblemsNameUnlistedAndStaleNames(t *testing.T) {
+func TestPromiseCoversOnlyWhatApplicationsReachOfTheEngine(t *testing.T) {
+	const engine = `package partition
+		type KeyHash int
+		func (KeyHash) Partition() {}
+		func (KeyHash) String() string
+		func (KeyHash) Encode(Writer) {}
+		type Stats struct{ Sent, Failed, Lost int }
+		type Writer struct{ Buffer int }
+		func Place() {}`
 	before := map[string]string{
-		"replica":            `package replica; import "` + ownModule + `/internal/txn"; type T struct{ A txn.Exposed }`,
-		"internal/txn":       "package txn; type Exposed int",
-		"offsets/sqloffsets": "package sqloffsets",
+		".":         `package samsa; import "` + ownModule + `/partition"; type KeyHash = partition.KeyHash; func F() partition.Stats`,
+		"partition": engine,
 	}
-	for _, tt := range []struct{ name, dir, added, listed, want string }{
-		{"function", "replica", "; func F()", "", "samsa/replica.F is a new export"},
-		{"constant", "replica", "; const C = 1", "", "samsa/replica.C is a new export"},
-		{"variable", "replica", "; var V int", "", "samsa/replica.V is a new export"},
-		{"type", "replica", "; type N int", "", "samsa/replica.N is a new export"},
-		{"method", "replica", "; func (*T) M()", "", "samsa/replica.T.M is a new export"},
-		{"field of listed type", "replica", "; type N struct{ A int }", "samsa/replica.N", "samsa/replica.N.A is a new export"},
-		{"new package", "replica/sub", "package sub; func F()", "", "samsa/replica/sub.F is a new export"},
-		{"method of exposed internal type", "internal/txn", "; func (Exposed) M()", "", "samsa/internal/txn.Exposed.M is a new export"},
-		{"internal function", "internal/txn", "; func F()", "", ""},
-		{"method of unexported type", "replica", "; type n int; func (n) M()", "", ""},
-		{"package for applications", "offsets/sqloffsets", "; func F()", "", ""},
-		{"listed", "replica", "; func F()", "samsa/replica.F", ""},
-		{"listed but removed", "replica", "", "samsa/replica.F", "remove it"},
-		{"listed but released", "replica", "", "samsa/replica.T", "remove it"},
+	for _, tt := range []struct{ name, renamed, want string }{
+		{"documented method", "Partition", "method samsa.KeyHash.Partition"},
+		{"String method", "String", "method samsa.KeyHash.String"},
+		{"field of a result", "Sent", "field samsa/partition.Stats.Sent"},
+		{"undocumented method", "Encode", ""},
+		{"field of its parameter", "Buffer", ""},
+		{"function", "Place", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			after := maps.Clone(before)
-			after[tt.dir] += tt.added
-			requireProblem(t, tt.want, engineExportProblems(promisedAPI(sourceOf(t, before)), promisedAPI(sourceOf(t, after)), strings.Fields(tt.listed)))
+			after["partition"] = strings.Replace(engine, tt.renamed, "Renamed", 1)
+			promised := promise.List{Lines: promisedAPI(sourceOf(t, before))}
+			requireProblem(t, tt.want, breakingChanges(promised, sourceOf(t, after), ""))
 		})
 	}
 }
@@ -90,8 +94,10 @@ func TestMislabeledPackagesChecksFirstSentence(t *testing.T) {
 		{"label too late", "replica/p", "Package p works. (engine internals)", "start the package comment"},
 		{"label alone", "replica/p", "Package p (engine internals).", "start the package comment"},
 		{"internal", "replica/internal/p", "Package p works.", ""},
-		{"for applications", "service/p", "Package p works.", ""},
-		{"label outside the engine", "service/p", "Package p (engine internals) works.", "add it to enginePackages"},
+		{"new package without label", "service/p", "Package p works.", "start the package comment"},
+		{"promised", "service/jobs", "Package p works.", ""},
+		{"example", "examples/p", "Package p works.", ""},
+		{"promised with label", "service/jobs", "Package p (engine internals) works.", "delete its label"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			requireProblem(t, tt.want, mislabeledPackages(sourceOf(t, map[string]string{tt.dir: "// " + tt.comment + "\npackage p"})))

@@ -2,11 +2,9 @@ package api
 
 import (
 	"fmt"
-	"go/ast"
 	"go/types"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -22,8 +20,9 @@ type apiCollector struct {
 	pendingTypes            []*types.Named // types of this module that are reachable from the API and not yet described
 }
 
-// exportedAPI returns the entries that describe the exported API of src. A type with several
-// exported names is listed under the first one that public accepts.
+// exportedAPI describes the promised packages of src, and the types that they reach, in entries of
+// the form "KIND NAME [DETAILS]". A type with several exported names is listed under the first one
+// that public accepts.
 func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bool {
 	r := &apiCollector{
 		exportedTypeNames: make(map[*types.TypeName]string), apiEntries: make(map[string]bool), seenTypes: make(map[*types.TypeName]bool),
@@ -31,9 +30,7 @@ func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bo
 	}
 	var packages []*types.Package
 	for _, name := range slices.Sorted(maps.Keys(src.files)) {
-		if files := src.files[name]; files[0].Name.Name == "main" {
-			r.recordFlags(strings.TrimPrefix(name, ownModule+"/"), files)
-		} else if !isInternal(name) {
+		if isPromisedPackage("samsa" + strings.TrimPrefix(name, ownModule)) {
 			pkg, _ := src.Import(name)
 			packages = append(packages, pkg)
 		}
@@ -66,28 +63,6 @@ func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bo
 	return r.apiEntries
 }
 
-var flagDefinitionPattern = regexp.MustCompile(`^flags?\.(Bool|Duration|Float64|Int|Int64|Uint|Uint64|String|Text|Func|Var)(Var)?$`)
-
-// recordFlags records an example program and its flags. cmd/samsa has its own list, by subcommand.
-func (r *apiCollector) recordFlags(program string, files []*ast.File) {
-	r.addAPIEntry("program %s", program)
-	for _, f := range files {
-		for n := range ast.Preorder(f) {
-			call, ok := n.(*ast.CallExpr)
-			if !ok {
-				continue
-			}
-			if m := flagDefinitionPattern.FindStringSubmatch(types.ExprString(call.Fun)); m != nil {
-				name := call.Args[0]
-				if strings.HasSuffix(m[0], "Var") {
-					name = call.Args[1]
-				}
-				r.addAPIEntry("flag %s:-%s %s", program, strings.Trim(types.ExprString(name), `"`), m[1])
-			}
-		}
-	}
-}
-
 // resolveGenericAlias returns the generic type G for an alias of the form A[P, Q] = G[P, Q], which
 // can be used wherever G can. It returns any other type unchanged.
 func resolveGenericAlias(t types.Type) types.Type {
@@ -113,7 +88,7 @@ func (r *apiCollector) recordObject(name string, obj types.Object) {
 	case *types.TypeName:
 		r.addAPIEntry("type %s is %s", name, r.referencedTypeString(resolveGenericAlias(obj.Type())))
 	case *types.Const:
-		r.addAPIEntry("const %s %s", name, r.typeString(obj.Type()))
+		r.addAPIEntry("const %s %s = %s", name, r.typeString(obj.Type()), obj.Val().ExactString())
 	case *types.Var:
 		r.addAPIEntry("var %s %s", name, r.typeString(obj.Type()))
 	case *types.Func:
@@ -145,6 +120,7 @@ func (r *apiCollector) recordType(name string, t *types.Named) {
 	case *types.Struct:
 		r.addAPIEntry("struct %s", name)
 		r.recordFields(name, under)
+		r.recordUnkeyedLiteral(name, under)
 		if n := len(slices.DeleteFunc(slices.Collect(under.Fields()), (*types.Var).Exported)); n < under.NumFields() {
 			r.unexportedFieldCounts[name] = n
 		}
@@ -160,12 +136,36 @@ func (r *apiCollector) recordType(name string, t *types.Named) {
 		if direct.Lookup(m.Obj().Pkg(), m.Obj().Name()) == nil {
 			receiver, byValue = "*"+name, false
 		}
-		r.addAPIEntry("method %s.%s %s", receiver, m.Obj().Name(), r.typeString(m.Type()))
+		if isDocumentedMethod(t, name, m.Obj().Name()) {
+			r.addAPIEntry("method %s.%s %s", receiver, m.Obj().Name(), r.typeString(m.Type()))
+		}
 	}
 	if types.Comparable(t) {
 		r.addAPIEntry("comparable %s", name)
 	}
 	r.typesWithPointerMethods[name] = !byValue
+}
+
+// isDocumentedMethod reports whether the promised packages document a method of t. Package
+// documentation shows the methods of a package's own types, but not those behind an alias or a field.
+func isDocumentedMethod(t *types.Named, typeName, method string) bool {
+	return isPromisedPackage(shortImportPath(t.Obj().Pkg())) ||
+		method == "String" ||
+		slices.Contains(documentedEngineMethods, typeName+"."+method)
+}
+
+// recordUnkeyedLiteral records the fields of a struct that programs are likely to build without
+// naming them: one with one or two fields, all exported.
+func (r *apiCollector) recordUnkeyedLiteral(name string, s *types.Struct) {
+	var fields []string
+	for f := range s.Fields() {
+		if f.Exported() {
+			fields = append(fields, f.Name())
+		}
+	}
+	entry := fmt.Sprintf("unkeyed-literal %s {%s}", name, strings.Join(fields, ", "))
+	isSmall := len(fields) == 1 || len(fields) == 2
+	r.apiEntries[entry] = isSmall && len(fields) == s.NumFields()
 }
 
 func (r *apiCollector) recordFields(of string, s *types.Struct) {
