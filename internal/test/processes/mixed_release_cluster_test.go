@@ -23,7 +23,8 @@ import (
 
 // The commits that this release must interoperate with.
 const (
-	latestRelease            = "618462ac"
+	latestRelease            = "cd7febd7"
+	releaseWithoutKeptTopics = "618462ac" // the last one without KeepUntilHandled
 	releaseWithoutKeyHistory = "4e0ae32a" // also without shared requests
 	releaseOfLevel13         = "c35e3280" // the last one without stamps on requests, and without late writes
 	releaseOfLevel12         = "cca44de4" // the last one without lookups by key

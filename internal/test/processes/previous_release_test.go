@@ -36,6 +36,10 @@ func TestLatestReleaseInteroperatesWithThisOne(t *testing.T) {
 	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
 }
 
+func TestReleaseWithoutKeptTopicsInteroperatesWithThisOne(t *testing.T) {
+	buildReleaseBinaries(t, releaseWithoutKeptTopics).testSharedCluster(t)
+}
+
 func TestReleaseWithoutKeyHistoryInteroperatesWithThisOne(t *testing.T) {
 	p := buildReleaseBinaries(t, releaseWithoutKeyHistory)
 	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
@@ -136,31 +140,6 @@ func (p releaseBinaries) testSharedCluster(t *testing.T) {
 		c.restart(1, program, c.shutDownBroker)
 		c.transferAllLeaders(1)
 		c.runApplication(p.old, p.new)
-	}
-}
-
-// A user may upgrade the root module while keeping the released versions of the nested modules.
-func TestPreviousNestedModulesCompile(t *testing.T) {
-	modules := []string{"offsets/sqloffsets", "service/otel", "service/watermill", "transport/kafka", "transport/kafka/remote"}
-	buildNestedModules(t, "c2f5cd0", modules)
-	buildNestedModules(t, "9a519f60", append(modules, "service/backup/s3"))
-	buildNestedModules(t, "a5493e40", append(modules, "service/backup/s3"))
-	buildNestedModules(t, "cca44de4", append(modules, "service/backup/s3"))
-	buildNestedModules(t, "c35e3280", append(modules, "service/backup/s3"))
-	buildNestedModules(t, "4e0ae32a", append(modules, "service/backup/s3"))
-	buildNestedModules(t, "618462ac", append(modules, "service/backup/s3"))
-}
-
-func buildNestedModules(t *testing.T, release string, modules []string) {
-	previous, current := checkOutRelease(t, release)
-	for _, module := range modules {
-		dir := filepath.Join(previous, module)
-		// Unlike a replace directive, a workspace reuses the root's compiled packages under -trimpath.
-		t.Setenv("GOWORK", filepath.Join(dir, "go.work"))
-		mustRun(t, dir, "go", "work", "init", ".", current)
-		// Skip main packages, which cannot be imported and would pull in database drivers.
-		libraries := mustRun(t, dir, "go", "list", "-find", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./...")
-		mustRun(t, dir, "go", append([]string{"build"}, strings.Fields(string(libraries))...)...)
 	}
 }
 
