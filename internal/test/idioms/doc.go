@@ -11,7 +11,6 @@
 // The program's client is dialled. Links carry 1 Gbit/s with round trips of 1 ms, and an fsync takes
 // 1 ms. Computing takes no virtual time, so the figures say nothing about CPU time.
 //
-// .ci/idioms builds these files against a release, so they may import only public packages. A program
-// that needs a newer API than that of 0.7.0 sets since, and its file has a constraint such as
-// "!before_0.8.0". After a change to a program or its conditions, record every release again.
+// .ci/idioms builds these files against a release to record it, so they may import only promised
+// packages. They need not build with any earlier release, whose figures stay as they were recorded.
 package idioms

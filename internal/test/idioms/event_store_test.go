@@ -1,5 +1,3 @@
-//go:build !before_0.8.0
-
 package idioms
 
 import (
@@ -13,14 +11,14 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func init() {
-	programs = append(programs, program{
+var eventStores = []program{
+	{
 		main: appendToTheHistoryOfAnAccount, since: "0.8.0", prepare: importAccounts, checks: checks(eachOnce, eventsAreNumbered),
 		conditions: []condition{
 			{records: 400, partitions: 1, batch: 20, valueBytes: 100, span: 10 * time.Second},
 			{records: 400, partitions: 12, batch: 1, valueBytes: 100, span: 10 * time.Second, replicated: true},
 		},
-	})
+	},
 }
 
 const accounts, importedEvents = 10, 20

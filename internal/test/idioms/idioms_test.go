@@ -18,7 +18,7 @@ import (
 
 var recordTo = flag.String("record", "", "write the figures to this file instead of comparing them")
 
-var programs = slices.Concat(parallelConsumers, retryingConsumers, readers, producers, handlers, workQueues)
+var programs = slices.Concat(parallelConsumers, retryingConsumers, readers, producers, handlers, workQueues, eventStores, keptTopics)
 
 // runsPerMedian is the number of runs behind a recorded figure, and behind a reported regression.
 const runsPerMedian = 5
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 
 func runName(p program, c condition) string { return p.name() + "/" + c.String() }
 
-// runNames returns the names of the runs whose API a release has.
+// runNames returns the names of the runs that a release must have recorded.
 func runNames(release string) (names []string) {
 	for _, p := range programs {
 		for _, c := range p.conditions {
@@ -125,11 +125,11 @@ func TestEachReleaseHasRecordedThePresentPrograms(t *testing.T) {
 	for release, rec := range releases.recordings {
 		for _, name := range runNames(release) {
 			if rec[name] == nil {
-				t.Errorf("run .ci/idioms record %s -run TestIdioms/%s", release, name)
+				t.Errorf("%s has no figures of %s; record it with .ci/idioms, or set the program's since", release, name)
 			}
 			delete(rec, name)
 		}
-		assert.Empty(t, slices.Sorted(maps.Keys(rec)), "these runs are gone; run .ci/idioms record %s", release)
+		assert.Empty(t, slices.Sorted(maps.Keys(rec)), "these runs are gone; delete them from testdata/%s.txt", release)
 	}
 }
 

@@ -1,5 +1,3 @@
-//go:build !before_0.9.0
-
 package idioms
 
 import (
@@ -10,11 +8,11 @@ import (
 	"github.com/samsalog/samsa/service"
 )
 
-func init() {
-	programs = append(programs, program{
+var keptTopics = []program{
+	{
 		main: keepUploadsOnlyUntilTheyAreHandled, since: "0.9.0", diskLimit: 32 << 20, checks: checks(eachOnce),
 		conditions: []condition{{records: 500, partitions: 6, batch: 1, valueBytes: 100_000}},
-	})
+	},
 }
 
 // The uploads together are larger than the disk.

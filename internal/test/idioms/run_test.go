@@ -25,7 +25,7 @@ const timeLimit = 10 * time.Minute
 // A program is an application, with its topics and its right result.
 type program struct {
 	main       func(*run) error // its name is the program's
-	since      string           // the first release that has its API, if 0.7.0 does not
+	since      string           // the first release with its figures, or unreleased; empty for all
 	inputs     []string         // topics that get the condition's records
 	hasUrgent  bool             // the topic urgent gets a few records meanwhile
 	outputs    []string         // topics that start empty
