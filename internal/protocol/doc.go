@@ -10,8 +10,5 @@
 //  2. Add a row with its authorization policy and handler to the table in internal/broker.
 //  3. Add a method to cluster.Router that sends it.
 //
-// Applications may combine an older transport/kafka/remote with this package, so exported names
-// that it uses must stay.
-//
 // A response that the ACLs deny carries the missing permission; see denial.go.
 package protocol

@@ -9,8 +9,8 @@ import (
 )
 
 // This file says which field of a TopicConfig each of Kafka's configs stands for. The module
-// transport/kafka/remote shares it, so its exported names must stay. Defaults and limits are not
-// shared: a listener applies Samsa's, and a client of Kafka applies Kafka's.
+// transport/kafka/remote shares it. Defaults and limits are not shared: a listener applies Samsa's,
+// and a client of Kafka applies Kafka's.
 
 // The names of the configs that have a field in a TopicConfig.
 const (
