@@ -20,7 +20,7 @@ import (
 func TestNewBrokerCoordinatesGroupBeforeFirstHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const heartbeatInterval = 500 * time.Millisecond
-		b, err := samsa.Open(t.Context(), samsa.Config{HeartbeatInterval: heartbeatInterval})
+		b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, HeartbeatInterval: heartbeatInterval})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, b.Close()) }()
 		require.NoError(t, b.Ready(t.Context()))
@@ -39,7 +39,7 @@ func TestIsolatedCoordinatorStopsBeforeReplacement(t *testing.T) {
 		voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 		var brokers []*samsa.Broker
 		for _, v := range voters {
-			b, err := samsa.Open(t.Context(), samsa.Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters})
+			b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters})
 			require.NoError(t, err)
 			defer func() { require.NoError(t, b.Close()) }()
 			brokers = append(brokers, b)

@@ -12,7 +12,6 @@ import (
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/transactor"
 	"github.com/samsalog/samsa/partition/produce"
 )
@@ -220,19 +219,9 @@ func (c *Client) EnsureTopic(ctx context.Context, cfg TopicConfig) error {
 }
 
 // Topics returns the sorted names of all topics except Samsa's internal ones and those that the
-// ACLs do not let the client describe. The list includes
-// every topic that existed when Topics was called. If no controller responds within 5 s, Topics
-// returns the topics in the client's cached metadata.
-func (c *Client) Topics() []string {
-	c.router.AwaitTopicList()
-	var names []string
-	for _, t := range c.router.View.Topics() {
-		if !topics.IsInternal(t.Config.Name) {
-			names = append(names, t.Config.Name)
-		}
-	}
-	return names
-}
+// ACLs do not let the client describe. The list includes every topic that existed when Topics was
+// called, so it waits for a controller.
+func (c *Client) Topics(ctx context.Context) ([]string, error) { return c.router.TopicNames(ctx) }
 
 // Topic returns a handle for the named topic, which need not exist.
 func (c *Client) Topic(name string) *Topic { return &Topic{router: c.router, name: name} }

@@ -26,7 +26,7 @@ import (
 //	Addr string // the same as that broker's Config.Addr
 type Voter = quorum.Voter
 
-// Config configures a broker. The zero value is a standalone broker that keeps its data in memory.
+// Config configures a broker. It needs Dir or InMemory. Without other fields, the broker is standalone.
 //
 // A broker opens no port unless Addr is set. It installs no signal handlers, never exits the process,
 // and prints nothing. Several brokers can run in one process. Samsa measures the delay of Go's scheduler
@@ -44,14 +44,17 @@ type Config struct {
 	// before it writes, at most every 10 ms, and every 5 s while it is idle. It notices the removal of
 	// one partition's directory within 30 s. An FS that stores its files under other names is not checked.
 	//
-	// If Dir is empty and FS is nil, the broker keeps its data in memory.
+	// Dir is required unless InMemory, MemoryLimit or FS is set.
 	Dir string
+
+	// InMemory keeps all data in memory, so that it is lost when the broker stops. It excludes Dir and FS.
+	InMemory bool
 
 	// FS is the file system that holds Dir. Dir is locked only if FS implements [log.Locker]. A
 	// custom FS receives Dir as it is. If it wraps [log.OS], make Dir absolute, or a change of the
 	// working directory stops the broker.
 	//
-	// The default is the operating system's file system if Dir is set, and memory otherwise.
+	// The default is the operating system's file system.
 	FS log.FS
 
 	// OpenFiles limits the number of files that the broker's partitions keep open. An active
@@ -65,10 +68,10 @@ type Config struct {
 	// The default is half of the process's limit (ulimit -n).
 	OpenFiles int
 
-	// MemoryLimit is the number of bytes of records that an in-memory broker (one without Dir and
-	// FS) stores. Above the limit, topics with the default RetentionBytes lose their oldest
-	// records. If that is not enough, the broker rejects writes as if its disk were full. The
-	// minimum is 16 MiB.
+	// MemoryLimit is the number of bytes of records that an in-memory broker stores. Without Dir and
+	// FS, it implies InMemory. Above the limit, topics with the default RetentionBytes lose their
+	// oldest records, up to the first one that a handler still needs. If that is not enough, the
+	// broker rejects writes as if its disk were full. The minimum is 16 MiB.
 	//
 	// The default is a quarter of the memory available to the process; see [log.NewLimitedMemFS].
 	//
@@ -346,8 +349,14 @@ func (c Config) validate() error {
 	if c.DiskLimit != 0 && c.DiskLimit < 16<<20 {
 		add("DiskLimit is %d; it must be 16 MiB or more, or 0 for no limit", c.DiskLimit)
 	}
-	if c.DiskLimit != 0 && c.Dir == "" && c.FS == nil {
-		add("DiskLimit is set, but a broker without Dir stores its records in memory; set Dir, or use MemoryLimit")
+	switch hasFiles := c.Dir != "" || c.FS != nil; {
+	case hasFiles && c.InMemory:
+		add("InMemory is set together with Dir or FS; remove one of them")
+	case hasFiles:
+	case !c.InMemory && c.MemoryLimit == 0:
+		add("Dir is empty; set it, or set InMemory to lose all records when the broker stops")
+	case c.DiskLimit != 0:
+		add("DiskLimit is set, but the broker stores its records in memory; set Dir, or use MemoryLimit")
 	}
 	if (c.Addr == "") != (c.Transport == nil) {
 		add("Addr %q and Transport go together: give both or none", c.Addr)

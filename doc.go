@@ -3,8 +3,9 @@
 //
 // # Open a broker
 //
-// A [Broker] stores and serves records. Without a directory, it keeps them in memory. A [Client] uses
-// the cluster, through a broker in the same process ([Broker.Client]) or over the network ([Dial]).
+// A [Broker] stores and serves records. It keeps them in a directory, or with [Config.InMemory] in memory.
+// A [Client] uses the cluster, through a broker in the same process ([Broker.Client]) or over the
+// network ([Dial]).
 //
 //	broker, err := samsa.Open(ctx, samsa.Config{Dir: "data"})
 //	if err != nil {
@@ -58,7 +59,7 @@
 //	network := transport.NewNetwork()
 //	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 //	for _, v := range voters {
-//		broker, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Voters: voters, Transport: network})
+//		broker, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Voters: voters, Transport: network, InMemory: true})
 //		if err != nil {
 //			return err
 //		}

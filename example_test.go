@@ -28,7 +28,7 @@ func Example() {
 }
 
 func sendAndReadRecord(ctx context.Context) error {
-	broker, err := samsa.Open(ctx, samsa.Config{}) // without Dir, all data stays in memory
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func ExampleTypedTopic() {
 }
 
 func sendRide(ctx context.Context, rides samsa.TypedTopic[ride]) error {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func assignRoundRobin(members []samsa.GroupMember, topics []samsa.GroupTopic) []
 
 // Register a custom assignor on every broker. Consumers select it by name.
 func ExampleAssignor() {
-	broker, err := samsa.Open(context.Background(), samsa.Config{Assignors: map[string]samsa.Assignor{"by-number": assignRoundRobin}})
+	broker, err := samsa.Open(context.Background(), samsa.Config{InMemory: true, Assignors: map[string]samsa.Assignor{"by-number": assignRoundRobin}})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func ExampleAssignor() {
 // This example lets billing read all topics that start with "rides.", and shuts out all other clients but admin.
 func ExampleClient_CreateACLs() {
 	ctx := context.Background()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -191,7 +191,7 @@ func runThreeBrokerCluster(ctx context.Context) error {
 	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 	var brokers []*samsa.Broker
 	for _, v := range voters { // Open does not wait for the other brokers
-		broker, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Voters: voters, Transport: network})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, ID: v.ID, Addr: v.Addr, Voters: voters, Transport: network})
 		if err != nil {
 			return err
 		}
@@ -247,7 +247,7 @@ func ExampleProducer_SendIf() {
 }
 
 func raceWithdrawals(ctx context.Context) error {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}
@@ -312,7 +312,7 @@ func ExampleClient_NewConsumer_pattern() {
 }
 
 func readMatchingTopics(ctx context.Context) error {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}
@@ -343,7 +343,7 @@ func readMatchingTopics(ctx context.Context) error {
 
 // This example serves a readiness endpoint for a load balancer.
 func ExampleBroker_Ready() {
-	broker, err := samsa.Open(context.Background(), samsa.Config{})
+	broker, err := samsa.Open(context.Background(), samsa.Config{InMemory: true})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -384,7 +384,7 @@ func ExampleTable() {
 }
 
 func lookUpPrices(ctx context.Context, prices samsa.TypedTopic[int]) error {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}
@@ -440,7 +440,7 @@ func ExampleClient_AbortTransaction() {
 }
 
 func abortStuckTransaction(ctx context.Context) error {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}
@@ -497,7 +497,7 @@ func ExampleTransactor() {
 }
 
 func shoutOnce(ctx context.Context) error {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}
@@ -598,7 +598,7 @@ func ExampleExternalOffsets() {
 }
 
 func sendAndBook(ctx context.Context, l *ledger, orders ...string) error {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}

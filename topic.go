@@ -62,18 +62,18 @@ func (t *Topic) Info(ctx context.Context) (TopicInfo, error) {
 // Partition returns a handle for one partition, which need not exist.
 func (t *Topic) Partition(n PartitionID) *Partition { return &Partition{topic: t, id: n} }
 
-// Partitions returns handles for all partitions of the topic, or an empty list if the topic does
-// not exist. If no controller responds within 5 s, it uses the client's cached metadata.
-func (t *Topic) Partitions() []*Partition {
-	if partition.CheckName(t.name) == nil {
-		t.router.AwaitTopicList()
+// Partitions returns handles for all partitions that the topic had when it was called, so it waits
+// for a controller. If the topic does not exist, the error matches [ErrUnknownTopic].
+func (t *Topic) Partitions(ctx context.Context) ([]*Partition, error) {
+	count, err := t.router.PartitionCount(ctx, t.name)
+	if err != nil {
+		return nil, err
 	}
-	found, _ := t.router.View.Topic(t.name)
-	all := make([]*Partition, len(found.Partitions))
+	all := make([]*Partition, count)
 	for i := range all {
 		all[i] = t.Partition(PartitionID(i))
 	}
-	return all
+	return all, nil
 }
 
 // A Partition is a handle for inspecting and reading one partition. See [Topic.Partition].

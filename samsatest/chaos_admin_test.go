@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest/internal/history"
 )
 
@@ -42,7 +43,7 @@ func (c *chaosRun) runAdminCall(what string, call func(ctx context.Context, clie
 
 // pickPartition maps a random number to one of the topic's current partitions.
 func pickPartition(client *samsa.Client, random int) samsa.PartitionID {
-	return samsa.PartitionID(random % len(client.Topic(topic).Partitions()))
+	return samsa.PartitionID(random % len(unexported.KnownPartitions(client, topic)))
 }
 
 func (c *chaosRun) transferLeader(random int, to samsa.BrokerID) bool {
@@ -62,7 +63,7 @@ func (c *chaosRun) reassign(random int, to []samsa.BrokerID, cancel bool) bool {
 }
 
 func (c *chaosRun) addPartition() bool {
-	n := len(c.cluster.Client().Topic(topic).Partitions()) + 1
+	n := len(unexported.KnownPartitions(c.cluster.Client(), topic)) + 1
 	if n > 8 {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest/internal/history"
 	"github.com/stretchr/testify/require"
@@ -23,7 +24,7 @@ func (c *chaosRun) waitForClusterRecovery() {
 	begin := time.Now()
 	ctx, cancel := context.WithTimeout(c.ctx, recoveryTimeout)
 	defer cancel()
-	for _, p := range c.cluster.Client().Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(c.cluster.Client(), topic) {
 		require.NoError(c.t, p.AwaitReassigned(ctx), "%s", c.describeCluster())
 	}
 	for _, id := range c.cluster.Brokers() {
@@ -53,7 +54,7 @@ func (c *chaosRun) describeCluster() string {
 	defer cancel()
 	s := fmt.Sprintf("%+v\n", c.cluster.Client().Cluster())
 	for _, name := range []string{topic, offsetsTopic} {
-		for _, p := range c.cluster.Client().Topic(name).Partitions() {
+		for _, p := range unexported.KnownPartitions(c.cluster.Client(), name) {
 			info, err := p.Info(ctx)
 			s += fmt.Sprintf("%s/%d: %+v, %v\n", name, p.ID(), info, err)
 		}
@@ -68,7 +69,7 @@ func (c *chaosRun) finalPartitions() []samsa.PartitionInfo {
 	ctx, cancel := context.WithTimeout(c.ctx, recoveryTimeout)
 	defer cancel()
 	for {
-		queries := c.beginOffsetQueries(c.cluster.Client().Topic(topic).Partitions())
+		queries := c.beginOffsetQueries(unexported.KnownPartitions(c.cluster.Client(), topic))
 		info, err := c.cluster.Client().Topic(topic).Info(ctx)
 		require.NoError(c.t, err)
 		settled := true

@@ -161,7 +161,7 @@ func (s *site) startBrokers() {
 func (s *site) tryStartWorkload() {
 	ctx, cancel := context.WithTimeout(s.ctx, 20*time.Millisecond)
 	defer cancel()
-	if s.loaded || s.cluster.Connect(ctx) != nil || !slices.Contains(s.cluster.Client().Topics(), topic) {
+	if s.loaded || s.cluster.Connect(ctx) != nil || !slices.Contains(unexported.KnownTopics(s.cluster.Client()), topic) {
 		return
 	}
 	s.loaded = true
@@ -282,7 +282,7 @@ func (s *site) checkTopics() {
 	ctx, cancel := context.WithTimeout(s.ctx, recoveryTimeout)
 	defer cancel()
 	require.NoError(s.t, unexported.Router(s.cluster.Client()).Sync(ctx))
-	topics := s.cluster.Client().Topics()
+	topics := unexported.KnownTopics(s.cluster.Client())
 	for _, name := range s.createdTopics {
 		if !slices.Contains(topics, name) {
 			s.errorf("topic %s was created, and does not exist", name)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest/internal/history"
 )
 
@@ -34,7 +35,7 @@ func (c *chaosRun) beginOffsetQueries(ps []*samsa.Partition) []*history.OffsetQu
 }
 
 func (c *chaosRun) queryHighWatermark(random int) {
-	all := c.cluster.Client().Topic(topic).Partitions()
+	all := unexported.KnownPartitions(c.cluster.Client(), topic)
 	p := all[random%len(all)]
 	queries := c.beginOffsetQueries([]*samsa.Partition{p})
 	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
@@ -55,7 +56,7 @@ func (c *chaosRun) checkHighWatermark(query *history.OffsetQuery, info samsa.Par
 }
 
 func (c *chaosRun) queryCommittedOffsets() {
-	all := c.cluster.Client().Topic(topic).Partitions()
+	all := unexported.KnownPartitions(c.cluster.Client(), topic)
 	queries := c.beginOffsetQueries(all)
 	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 	defer cancel()

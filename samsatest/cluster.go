@@ -292,6 +292,7 @@ func (c *Cluster) brokerAddr(id samsa.BrokerID) string {
 func (c *Cluster) openBroker(ctx context.Context, h *simulatedMachine) error {
 	cfg := c.cfg.Broker
 	cfg.ID, cfg.Dir, cfg.FS, cfg.Addr, cfg.Transport, cfg.Voters = h.id, h.dir, h.disk, c.brokerAddr(h.id), c.brokerTransport, c.voters
+	cfg.InMemory = false // the machine has a simulated disk
 	if cfg.FoundingDelay == 0 {
 		cfg.FoundingDelay = -1 // Voters is never outdated
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
@@ -97,7 +98,7 @@ func (f *appFixture) storedSettings(topic Topic[string]) samsa.TopicConfig {
 func (f *appFixture) values(topic Topic[string]) (all []string) {
 	f.t.Helper()
 	require.NoError(f.t, topic.ensure(f.t.Context(), f.App, usedToSend))
-	for _, p := range f.Client().Topic(topic.Codec.Name).Partitions() {
+	for _, p := range unexported.KnownPartitions(f.Client(), topic.Codec.Name) {
 		start, end, err := p.Bounds(f.t.Context())
 		require.NoError(f.t, err)
 		for m, err := range topic.Codec.Read(p.Range(f.t.Context(), start, end.Offset)) {

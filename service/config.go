@@ -13,7 +13,7 @@ import (
 // Config configures an [App]. Either Dir or Client is required.
 type Config struct {
 	// Dir is the directory of the embedded broker. To keep the records in memory instead, set
-	// Broker.MemoryLimit.
+	// Broker.InMemory.
 	Dir string
 
 	// Backup is the archive from which an empty cluster is restored, and to which the App backs up

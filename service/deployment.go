@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/host"
 	"github.com/samsalog/samsa/service/backup"
 )
@@ -81,7 +82,7 @@ func (d *deployment) chooseMode(cfg Config) error {
 	hasAddress := cfg.Listen != "" || b.Addr != "" || len(b.Voters) > 0
 	if cfg.Client != nil {
 		d.mode = modeClient
-		if b.Dir != "" || b.FS != nil || b.MemoryLimit != 0 || hasAddress {
+		if hasStorage(b) || hasAddress {
 			return errors.New("an App with a Client has no broker; remove Client, or Dir, Listen and Broker")
 		}
 		return nil
@@ -90,15 +91,18 @@ func (d *deployment) chooseMode(cfg Config) error {
 		b.Dir, b.FS, b.DiskLimit = "", nil, 0
 		d.clearBackup() // the directory's archive must not be restored into another cluster
 		if d.variable("addr") != "" {
-			b.MemoryLimit = 0
+			b.InMemory, b.MemoryLimit = false, 0
 		}
 	} else if dir != "" {
-		b.Dir, b.MemoryLimit = dir, 0
+		b.Dir, b.InMemory, b.MemoryLimit = dir, false, 0
 	}
-	switch hasStorage := b.Dir != "" || b.FS != nil || b.MemoryLimit != 0 || d.variable("memory-bytes") != ""; {
-	case !hasStorage && d.variable("addr") == "":
+	if !hasStorage(b) && d.variable("memory-bytes") != "" {
+		b.InMemory = true
+	}
+	switch {
+	case !hasStorage(b) && d.variable("addr") == "":
 		return d.noStorageError()
-	case !hasStorage:
+	case !hasStorage(b):
 		d.mode = modeDial
 	case b.Transport != nil:
 		d.mode = modeCustomTransport
@@ -106,6 +110,11 @@ func (d *deployment) chooseMode(cfg Config) error {
 		d.mode = modeTCP
 	}
 	return nil
+}
+
+// hasStorage reports whether b says where a broker stores its records.
+func hasStorage(b *samsa.Config) bool {
+	return b.Dir != "" || b.FS != nil || b.InMemory || b.MemoryLimit != 0
 }
 
 func (d *deployment) noStorageError() error {

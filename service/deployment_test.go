@@ -41,12 +41,16 @@ func TestDeploymentAppliesVariablesOverTheCode(t *testing.T) {
 		{single, "DIR=off MEMORY_BYTES=1GB", result{}},
 		{single, "ID=2 VOTERS=1=a:1,2=b:1,3=c:1 CERTS=c LISTEN=:1", result{modeTCP, "d", "b", ":1", "b:1", ""}},
 		{Config{Broker: samsa.Config{MemoryLimit: 1 << 30}}, "DIR=off ADDR=a:1 TLS=c", result{mode: modeDial}},
+		{Config{Broker: samsa.Config{InMemory: true}}, "", result{}},
+		{Config{Broker: samsa.Config{InMemory: true}}, "DIR=x", result{dir: "x"}},
+		{Config{Broker: samsa.Config{InMemory: true}}, "DIR=off ADDR=a:1 TLS=c", result{mode: modeDial}},
 		{voter, "", result{modeTCP, "d", "", "b:1", "b:1", ""}},
 		{voter, "VOTERS=2=x:2", result{modeTCP, "d", "", "x:2", "x:2", ""}},
 		{Config{Client: new(samsa.Client)}, "DIR=x BACKUP=y ADDR=a:1 SHUTDOWN_TIMEOUT=forever", result{mode: modeClient, ignored: "DIR BACKUP ADDR"}},
 	} {
 		d, err := newDeployment(withVariables(c.cfg, c.variables))
 		require.NoError(t, err, c.variables)
+		require.False(t, d.Broker.InMemory && d.Broker.Dir != "", c.variables)
 		got := result{mode: d.mode, dir: d.Broker.Dir, listen: d.Native.Listen, addr: d.Native.Advertise}
 		if d.store != nil {
 			got.archive = filepath.Base(d.store.String())

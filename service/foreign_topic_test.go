@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/keystate"
@@ -46,7 +47,7 @@ func TestStateAdoptsTheTopicThatItsReaderHasCreated(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, 1, n)
 				require.Contains(t, changes.all(), 1)
-				require.Len(t, c.Client().Topic("totals").Partitions(), 8)
+				require.Len(t, unexported.KnownPartitions(c.Client(), "totals"), 8)
 				require.NotContains(t, owner.logged(), "WARN")
 			})
 		})
@@ -79,7 +80,7 @@ func TestStateDoesNotAdoptAUsedOrReplacedTopic(t *testing.T) {
 		stop := reader.goRun()
 		time.Sleep(10 * time.Second)
 		require.NoError(t, stop())
-		require.NotContains(t, f.Client().Topics(), "totals")
+		require.NotContains(t, unexported.KnownTopics(f.Client()), "totals")
 
 		replaced := JSON[string]("totals", nil)
 		require.NoError(t, replaced.Create(ctx, f.App))
@@ -116,7 +117,7 @@ func TestHandlerLeavesSamsasTopicsToTheirOwners(t *testing.T) {
 		stop := f.goRun()
 		time.Sleep(10 * time.Second)
 		for _, name := range foreign {
-			require.NotContains(t, f.Client().Topics(), name)
+			require.NotContains(t, unexported.KnownTopics(f.Client()), name)
 		}
 		for name, want := range own {
 			info, err := f.Client().Topic(name).Info(t.Context())

@@ -17,6 +17,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
@@ -114,13 +115,13 @@ func TestHandleGrantCoversTheLifeOfAGroup(t *testing.T) {
 				require.NoError(t, err)
 				f.cluster.WaitIdle(t)
 				require.Equal(t, []string{"dead", "later", "plain", "retry"}, f.values(outbox))
-				require.Subset(t, f.Client().Topics(), []string{topics.WaitTopic("mail", "inbox"), topics.ControlTopic("mail")})
+				require.Subset(t, unexported.KnownTopics(f.Client()), []string{topics.WaitTopic("mail", "inbox"), topics.ControlTopic("mail")})
 				require.ErrorIs(t, inbox.Send(ctx, mailer.App, "forged"), samsa.ErrDenied)
 				require.NoError(t, stop())
 
 				other := f.openAs("other", samsa.Grant{May: samsa.MayHandle, Name: c.source, Group: "mai"}).Client()
-				require.Equal(t, []string{"inbox"}, other.Topics())
-				for _, name := range slices.DeleteFunc(f.Client().Topics(), func(name string) bool { return name == "inbox" }) {
+				require.Equal(t, []string{"inbox"}, unexported.KnownTopics(other))
+				for _, name := range slices.DeleteFunc(unexported.KnownTopics(f.Client()), func(name string) bool { return name == "inbox" }) {
 					_, err := other.Topic(name).Info(ctx)
 					require.ErrorIs(t, err, samsa.ErrDenied, name)
 				}

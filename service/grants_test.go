@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -66,7 +67,7 @@ func TestRunCreatesDeclaredOutputs(t *testing.T) {
 		f := openFixture(t, Config{})
 		f.Sends(outbox)
 		f.Go("check", func(context.Context) error {
-			require.Equal(t, []string{"outbox"}, f.Client().Topics())
+			require.Equal(t, []string{"outbox"}, unexported.KnownTopics(f.Client()))
 			return errPlanned
 		})
 		require.ErrorIs(t, f.Run(t.Context()), errPlanned)

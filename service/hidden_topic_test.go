@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
 	"github.com/samsalog/samsa/service/internal/keystate"
@@ -63,7 +64,7 @@ func TestHealthDoesNotTakeAHiddenTopicForADeletedOne(t *testing.T) {
 		f := newGrantFixture(t)
 		f.leaveDeadLetter()
 		require.NoError(t, f.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topics.WaitTopic("count", "inbox"), Compact: true}))
-		for _, topic := range f.Client().Topics() {
+		for _, topic := range unexported.KnownTopics(f.Client()) {
 			for _, p := range f.openWithHidden(topic).problems() {
 				require.Contains(t, []health.Kind{health.Unchecked, health.DeadLetters}, p.Kind, "%s: %s", topic, p.Message)
 			}

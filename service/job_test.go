@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/handle"
@@ -45,7 +46,7 @@ func TestJobsDropRepeatsAndKeepTheirOrderWithPlainSends(t *testing.T) {
 		app := openJobApp(t, c)
 		_, err := jobTopic.Cancel(ctx, app, "a")
 		require.ErrorIs(t, err, service.ErrUnknownJob)
-		require.Empty(t, c.Client().Topics())
+		require.Empty(t, unexported.KnownTopics(c.Client()))
 		for range 2 {
 			require.NoError(t, jobTopic.Send(ctx, app, "named", service.ID("a")))
 			require.NoError(t, jobTopic.Send(ctx, app, "plain"))
@@ -175,6 +176,6 @@ func TestSendWithAnEmptyIDIsAPlainSend(t *testing.T) {
 		require.NoError(t, jobTopic.Send(t.Context(), app, "a", service.ID("")))
 		require.ErrorContains(t, jobTopic.Send(t.Context(), app, "b", service.ID(""), service.Replace()), "Replace needs an ID")
 		requireDeliveredJobs(t, c, "a")
-		require.Equal(t, []string{"reminders"}, c.Client().Topics())
+		require.Equal(t, []string{"reminders"}, unexported.KnownTopics(c.Client()))
 	})
 }

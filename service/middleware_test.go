@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -108,7 +109,7 @@ func TestMiddlewareRunsInOrderAndMayRefuse(t *testing.T) {
 		require.Equal(t, []string{"content-type", "own", "outer", "inner"}, keys)
 		require.ErrorIs(t, inbox.SendVia(t.Context(), f.App, "v", store, After(time.Hour)), samsa.ErrUnsupported)
 		require.ErrorContains(t, inbox.With(samsa.TopicConfig{Partitions: 1}).SendVia(t.Context(), f.App, "v", store), "two declarations")
-		require.Empty(t, f.Client().Topics())
+		require.Empty(t, unexported.KnownTopics(f.Client()))
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
@@ -80,7 +81,7 @@ func TestProcessTopicsFollowTheInputsAndAreTrimmed(t *testing.T) {
 			require.Equal(t, []int{want.partitions, want.minISR}, []int{info.Config.Partitions, info.Config.MinISR})
 			require.Negative(t, info.Config.Retention)
 			var deleted samsa.Offset
-			for _, p := range c.Client().Topic(name).Partitions() {
+			for _, p := range unexported.KnownPartitions(c.Client(), name) {
 				start, end, err := p.Bounds(t.Context())
 				require.NoError(t, err)
 				for rec := range p.Range(t.Context(), start, end.Offset) {
@@ -285,7 +286,7 @@ func TestProcessRejectsMistakenRegistrations(t *testing.T) {
 				f := openFixture(t, Config{Client: c.Client()})
 				register(f.App)
 				require.ErrorContains(t, f.Run(t.Context()), want)
-				require.Empty(t, c.Client().Topics())
+				require.Empty(t, unexported.KnownTopics(c.Client()))
 			})
 		})
 	}

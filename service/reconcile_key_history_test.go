@@ -100,7 +100,9 @@ func TestTopicWithKeyHistoryWaitsForAllVotersOfNewCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
 		start := func(id samsa.BrokerID) *samsa.Broker {
-			b, err := samsa.Open(t.Context(), voterOfThree(network, id))
+			cfg := voterOfThree(network, id)
+			cfg.InMemory = true
+			b, err := samsa.Open(t.Context(), cfg)
 			require.NoError(t, err)
 			t.Cleanup(func() { b.Close() })
 			return b

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -137,7 +138,7 @@ func TestConcurrentSendersUseTheAddedPartitions(t *testing.T) {
 		require.Len(t, handled.all(), 25)
 		stored := reader.storedSettings(inbox)
 		require.NoError(t, stored.Mismatch(declared.Settings))
-		for _, p := range reader.Client().Topic("inbox").Partitions() {
+		for _, p := range unexported.KnownPartitions(reader.Client(), "inbox") {
 			for rec, err := range p.Range(t.Context(), 0, -1) {
 				require.NoError(t, err)
 				want, _ := stored.KeyHash.Partition(rec.Key, 12)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/host"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
@@ -175,8 +176,14 @@ func TestClientCallsWaitForRestore(t *testing.T) {
 
 					client := f.Client()
 					calls := callsThatFailWithRecovery(ctx, f.App)
-					calls["Topics"] = clientCall{true, func() (any, error) { return len(client.Topics()) >= 4, nil }}
-					calls["Partitions"] = clientCall{1, func() (any, error) { return len(client.Topic("events").Partitions()), nil }}
+					calls["Topics"] = clientCall{true, func() (any, error) {
+						names, err := client.Topics(ctx)
+						return len(names) >= 4, err
+					}}
+					calls["Partitions"] = clientCall{1, func() (any, error) {
+						all, err := client.Topic("events").Partitions(ctx)
+						return len(all), err
+					}}
 					calls["Records"] = clientCall{"2", func() (any, error) { return firstValue(client.Topic("events").Partition(0).Records(ctx, 1)) }}
 					calls["Consumer"] = clientCall{"2", func() (any, error) {
 						consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "consumers", Topics: []string{"events"}})
@@ -219,7 +226,7 @@ func TestCallsThatWaitForRestoreEndWithTheirContextOrTheApp(t *testing.T) {
 				})
 			}
 		}
-		callers.Go(func() { f.Client().Topics() })
+		callers.Go(func() { unexported.KnownTopics(f.Client()) })
 		time.Sleep(10 * time.Second)
 		require.NoError(t, f.Close())
 		callers.Wait()
@@ -254,7 +261,7 @@ func TestListsWithoutContextDoNotWaitForRecoveryWithoutController(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		broker := voterOfThree(transport.NewNetwork(), 1)
 		f := openFixture(t, Config{Broker: broker, Backup: storetest.Memory()})
-		require.Empty(t, f.Client().Topics())
-		require.Empty(t, f.Client().Topic("events").Partitions())
+		require.Empty(t, unexported.KnownTopics(f.Client()))
+		require.Empty(t, unexported.KnownPartitions(f.Client(), "events"))
 	})
 }

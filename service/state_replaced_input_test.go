@@ -136,7 +136,7 @@ func (s *stockSite) recreateInput() {
 func (s *stockSite) restoreAll(store backup.Store, newIDs bool) {
 	s.stop()
 	if newIDs {
-		s.deleteTopics(s.client.Topics()...)
+		s.deleteTopics(unexported.KnownTopics(s.client)...)
 	} else {
 		require.NoError(s, s.cluster.Close())
 		s.openCluster()
@@ -220,7 +220,7 @@ func (s *stockSite) restoreBoth(store backup.Store) {
 func (s *stockSite) stopAndDeleteStaleTopics() {
 	names := strings.Fields(s.steps(`stop the service, and delete those of these topics that exist: ([^;]+);`)[0])
 	s.stop()
-	existing := s.client.Topics()
+	existing := unexported.KnownTopics(s.client)
 	s.deleteTopics(slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(existing, name) })...)
 }
 

@@ -24,7 +24,7 @@ type replayedTopic struct {
 }
 
 func (r *replayedTopic) openCluster() {
-	broker, err := samsa.Open(r.Context(), samsa.Config{})
+	broker, err := samsa.Open(r.Context(), samsa.Config{InMemory: true})
 	require.NoError(r, err)
 	r.Cleanup(func() { require.NoError(r, broker.Close()) })
 	r.client = broker.Client()

@@ -52,7 +52,7 @@ func TestStateTableFollowsHandlersThatStartLater(t *testing.T) {
 		count, _, err := table.Get("tea")
 		require.NoError(t, err)
 		require.Equal(t, 2, count)
-		require.Len(t, c.Client().Topic("counts").Partitions(), 6)
+		require.Len(t, unexported.KnownPartitions(c.Client(), "counts"), 6)
 
 		stop()
 		require.NoError(t, app.Close())
@@ -95,7 +95,7 @@ func TestHandleStateRejectsSecondHandlerOfAState(t *testing.T) {
 		service.HandleState(app, "statistics", soldItems, soldCounts, countSold)
 		service.HandleState(app, "audit", soldItems, soldCounts, countSold)
 		require.ErrorContains(t, app.Run(t.Context()), `state "counts" is already updated by group "statistics"`)
-		require.NotContains(t, c.Client().Topics(), "counts")
+		require.NotContains(t, unexported.KnownTopics(c.Client()), "counts")
 	})
 }
 

@@ -57,6 +57,7 @@ func archivedOrders(t *testing.T, archive string) (values []string) {
 // withBroker runs an application's broker for the time of a call.
 func withBroker(t *testing.T, cfg samsa.Config, do func(*samsa.Client)) {
 	t.Helper()
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()

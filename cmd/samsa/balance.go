@@ -54,7 +54,11 @@ func balanceLeaders(*flagSet) func(*invocation) error {
 // planLeaderMoves returns a move for each partition whose first replica is in sync, but is not the
 // leader or would lose the leadership to a pinned one.
 func (c *invocation) planLeaderMoves() ([]leaderMove, error) {
-	names := append(c.client.Topics(), "__consumer_offsets")
+	names, err := c.client.Topics(c.ctx)
+	if err != nil {
+		return nil, err
+	}
+	names = append(names, "__consumer_offsets")
 	infos, err := parallel.Map(c.ctx, names, func(ctx context.Context, topic string) (samsa.TopicInfo, error) {
 		info, err := c.client.Topic(topic).Info(ctx)
 		if errors.Is(err, samsa.ErrUnknownTopic) { // the topic was just deleted, or was never created

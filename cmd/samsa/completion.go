@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/jobs"
 )
@@ -243,13 +244,13 @@ func completeArg(ctx context.Context, dialer *cli.Dialer, kind string, args []st
 func completeTopicOrPartition(client *samsa.Client, prefix string, needsPartition bool) (all []string) {
 	topic, _, hasSlash := strings.Cut(prefix, "/")
 	if !hasSlash {
-		topics := slices.DeleteFunc(client.Topics(), func(name string) bool { return !strings.HasPrefix(name, prefix) })
+		topics := slices.DeleteFunc(unexported.KnownTopics(client), func(name string) bool { return !strings.HasPrefix(name, prefix) })
 		if !needsPartition || len(topics) != 1 {
 			return topics
 		}
 		topic = topics[0]
 	}
-	for _, p := range client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, topic) {
 		all = append(all, namedPartition{p, topic}.String())
 	}
 	return all

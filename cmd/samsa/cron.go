@@ -18,7 +18,11 @@ func listCronJobs(*flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
-		topicExists := memberOf(c.client.Topics())
+		names, err := c.client.Topics(c.ctx)
+		if err != nil {
+			return err
+		}
+		topicExists := memberOf(names)
 		var found []jobs.CronJob
 		var errs []error
 		for _, name := range slices.DeleteFunc(groups, func(group string) bool { return !topicExists(topics.CronTopic(group)) }) {

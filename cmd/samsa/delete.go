@@ -76,12 +76,16 @@ func (c *invocation) matchTopics(arg string) ([]string, error) {
 	if err := topics.Validate(arg); err != nil {
 		return nil, err
 	}
+	names, err := c.client.Topics(c.ctx)
+	if err != nil {
+		return nil, err
+	}
 	view := unexported.Router(c.client).View
 	exists := func(name string) bool {
 		_, ok := view.Topic(name)
 		return ok
 	}
-	return c.matchNames("topic", arg, c.client.Topics(), func(name string) bool {
+	return c.matchNames("topic", arg, names, func(name string) bool {
 		t, _ := view.Topic(name)
 		_, role := topics.Classify(t.Config, exists)
 		return role != topics.Application

@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 func TestTopicDeleteTakesNamesAndPatterns(t *testing.T) {
@@ -24,7 +25,7 @@ func TestTopicDeleteTakesNamesAndPatterns(t *testing.T) {
 		v.requireExit(2, "bug.1\nbug.2\nsamsa: delete these 2 topics", "topic delete bug.*")
 		require.Equal(t, "topic a is deleted\ntopic b is deleted\n", v.mustRun("topic delete a b a -yes"))
 		v.requireExit(0, "skips 1 supporting topic", "topic delete bug.* -yes")
-		require.Equal(t, []string{"bug", jobs, "bug.x.y"}, v.client.Topics())
+		require.Equal(t, []string{"bug", jobs, "bug.x.y"}, unexported.KnownTopics(v.client))
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/ops"
 	"github.com/samsalog/samsa/transport/tcp"
 )
@@ -20,6 +21,7 @@ import (
 // openWithSocket opens a broker that denies everything to the clients of its transport.
 func openWithSocket(t *testing.T, cfg samsa.Config) *samsa.Broker {
 	cfg.Authorize = func(samsa.Request) error { return errors.New("no clients") }
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
@@ -41,7 +43,7 @@ func TestCommandsReachABrokerWithoutATransport(t *testing.T) {
 	s.requireExit(2, "-running needs -dir", "skip -yes -running")
 	s.mustRun("backup once archive -dir data -running")
 	s.requireExit(0, "", "backup restore archive -dir data -running -rename orders=old -new-ids")
-	require.Equal(t, []string{"old", "orders"}, broker.Client().Topics())
+	require.Equal(t, []string{"old", "orders"}, unexported.KnownTopics(broker.Client()))
 	require.NoError(t, broker.Close())
 	s.requireExit(1, "no broker listens in data", "status -dir data")
 }
@@ -60,8 +62,8 @@ func TestDirFlagSelectsABrokerButDirVariableDoesNot(t *testing.T) {
 	s.requireExit(2, "which cluster?", "topic create c")
 	var out bytes.Buffer
 	require.Zero(t, run(t.Context(), []string{"topic", "create", "d"}, cli.Console{Out: &out, Err: &out, FallbackAddr: addr}), &out)
-	require.Equal(t, []string{"a", "d"}, served.Client().Topics())
-	require.Equal(t, []string{"b"}, embedded.Client().Topics())
+	require.Equal(t, []string{"a", "d"}, unexported.KnownTopics(served.Client()))
+	require.Equal(t, []string{"b"}, unexported.KnownTopics(embedded.Client()))
 }
 
 func TestSocketRelaysToPeersThatRequireTLS(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -52,7 +53,7 @@ func TestCommandsWithoutAnAddressTryTheLocalBroker(t *testing.T) {
 	var out bytes.Buffer
 	con := cli.Console{Out: &out, Err: &out, FallbackAddr: addr}
 	require.Zero(t, run(t.Context(), []string{"topic", "create", "orders"}, con), &out)
-	require.Equal(t, []string{"orders"}, broker.Client().Topics())
+	require.Equal(t, []string{"orders"}, unexported.KnownTopics(broker.Client()))
 
 	require.NoError(t, broker.Close())
 	require.Equal(t, 2, run(t.Context(), []string{"status", "-timeout", "1s"}, con), &out)

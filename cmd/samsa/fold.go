@@ -6,6 +6,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -26,7 +27,7 @@ func memberOf(names []string) func(string) bool {
 
 // splitTopics separates the topics that belong to one of the groups or to another topic from the rest.
 func (c *invocation) splitTopics(all []health.Topic, groups []string) (rest []health.Topic, supporting []supportingTopic) {
-	topicExists, groupExists := memberOf(c.client.Topics()), memberOf(groups)
+	topicExists, groupExists := memberOf(unexported.KnownTopics(c.client)), memberOf(groups)
 	for _, t := range all {
 		if parent, role := topics.ParentOf(t.Config, topicExists, groupExists); parent == (topics.Parent{}) {
 			rest = append(rest, t)
@@ -54,7 +55,7 @@ func (c *invocation) printSupportingTopics(parent topics.Parent) error {
 		owner, role := topics.ParseName(name)
 		return role != topics.Application && (owner == parent.Group || owner == parent.Topic)
 	}
-	if !c.printsForPerson() || !slices.ContainsFunc(c.client.Topics(), mayBelong) { // spares the health check
+	if !c.printsForPerson() || !slices.ContainsFunc(unexported.KnownTopics(c.client), mayBelong) { // spares the health check
 		return nil
 	}
 	report := c.checkHealth(parent.Topic == "") // a scheduler is checked with the groups

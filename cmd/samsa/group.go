@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/health"
@@ -83,7 +84,7 @@ func showGroup(f *flagSet) func(*invocation) error {
 
 // checkHealthForGroup returns as much of a report as a person's view of a group needs. It is empty for a script.
 func (c *invocation) checkHealthForGroup(info samsa.GroupInfo) health.Report {
-	runsHandlers := len(info.Members) > 0 && slices.Contains(c.client.Topics(), topics.DeadLetterTopic(info.Name))
+	runsHandlers := len(info.Members) > 0 && slices.Contains(unexported.KnownTopics(c.client), topics.DeadLetterTopic(info.Name))
 	if !c.printsForPerson() || !runsHandlers && !slices.ContainsFunc(info.Partitions, mayCountMarkers) {
 		return health.Report{}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -20,7 +21,11 @@ func listTopics(f *flagSet) func(*invocation) error {
 	all := f.Bool("all", false, "also list the supporting topics of groups and topics on a terminal")
 	return func(c *invocation) error {
 		if !c.printsForPerson() {
-			return c.printNames(c.client.Topics())
+			names, err := c.client.Topics(c.ctx)
+			if err != nil {
+				return err
+			}
+			return c.printNames(names)
 		}
 		report := c.checkHealth(true)
 		listed := slices.DeleteFunc(slices.Clone(report.Topics), func(t health.Topic) bool { return t.Internal })
@@ -81,7 +86,7 @@ func listGroups(f *flagSet) func(*invocation) error {
 		for _, g := range report.Groups {
 			groups[g.Name] = g
 		}
-		if topicExists := memberOf(c.client.Topics()); !*all {
+		if topicExists := memberOf(unexported.KnownTopics(c.client)); !*all {
 			names = slices.DeleteFunc(names, func(name string) bool { return topics.ParentOfGroup(name, topicExists) != "" })
 		}
 		if err := c.printFailingHandlers(report, names...); err != nil {

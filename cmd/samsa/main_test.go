@@ -24,6 +24,7 @@ func startBroker(t *testing.T, cfg samsa.Config, net tcp.Config) (*samsa.Broker,
 	var err error
 	cfg.Transport, err = tcp.New(net)
 	require.NoError(t, err)
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })

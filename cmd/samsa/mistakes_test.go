@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/stretchr/testify/require"
 )
 
@@ -72,7 +73,7 @@ func TestOnlyAnExistingTopicKeepsAnOctalPartitionCount(t *testing.T) {
 		for name, want := range map[string]int{"old": 8, "new": 10} {
 			v.requireExit(0, "", "topic create -partitions 010", name)
 			v.requireExit(0, "", "topic alter -partitions 010 -yes", name)
-			require.Len(t, v.client.Topic(name).Partitions(), want)
+			require.Len(t, unexported.KnownPartitions(v.client, name), want)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // A selection is a whole topic, or one of its partitions.
@@ -99,7 +100,7 @@ func (c *invocation) findPartition(arg string) (namedPartition, error) {
 
 func (c *invocation) selectTopic(name string) (s selection, exists bool) {
 	t := c.client.Topic(name)
-	s = selection{topic: t, partitions: t.Partitions(), wholeTopic: true}
+	s = selection{topic: t, partitions: unexported.KnownPartitions(c.client, name), wholeTopic: true}
 	return s, len(s.partitions) > 0
 }
 

@@ -78,7 +78,7 @@ func TestVoterOnlyControllerEnforcesACLs(t *testing.T) {
 		network, voters := transport.NewNetwork(), []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 		var brokers []*samsa.Broker
 		for _, voter := range voters {
-			b, err := samsa.Open(t.Context(), samsa.Config{ID: voter.ID, Addr: voter.Addr, Voters: voters, Transport: network, VoterOnly: voter.ID == 3})
+			b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, ID: voter.ID, Addr: voter.Addr, Voters: voters, Transport: network, VoterOnly: voter.ID == 3})
 			require.NoError(t, err)
 			defer b.Close()
 			brokers = append(brokers, b)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/stretchr/testify/require"
 )
@@ -53,7 +54,7 @@ func TestServeRecoversBeforeItServesClients(t *testing.T) {
 	early, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	require.Error(t, client.CreateTopic(early, samsa.TopicConfig{Name: "orders"}))
-	require.Empty(t, client.Topics())
+	require.Empty(t, unexported.KnownTopics(client))
 	requireHTTP(t, 503, "recovery", b.Health+"/ready", nil, nil)
 	requireHTTP(t, 200, "ok", b.Health+"/live", nil, nil)
 	close(store.resume)

@@ -101,10 +101,23 @@ func (o *serveOptions) complete() error {
 		err = cmp.Or(o.ValidateReachability(), o.kafka.ValidateReachability(o.BrokerID(), o.kafkaPeers, "kafka-peers"))
 	}
 	if err == nil {
-		err = o.validatePortRanges()
+		err = cmp.Or(o.validatePortRanges(), o.completeStorage())
 	}
 	if err != nil {
 		return cli.UsageError(err.Error())
+	}
+	return nil
+}
+
+// completeStorage makes memory the default, except for a member of a cluster, which is hardly meant
+// to lose its records at each stop.
+func (o *serveOptions) completeStorage() error {
+	switch {
+	case o.Broker.Dir != "" || o.Broker.FS != nil || o.Broker.MemoryLimit != 0:
+	case len(o.Voters) > 0:
+		return errors.New("a broker with -voters needs -dir, or -memory-bytes to lose its data at each stop")
+	default:
+		o.Broker.InMemory = true
 	}
 	return nil
 }

@@ -38,16 +38,16 @@ func TestServeOptionsDeriveAddresses(t *testing.T) {
 	const secure = " -certs c -users u"
 	for args, want := range map[string]string{ // native, Kafka, page and health, as listen>advertise
 		"": "127.0.0.1:7070 127.0.0.1:9092 127.0.0.1:7080 off",
-		"-listen 0 -kafka 19092 -page OFF -health :8080":                    "127.0.0.1:0 127.0.0.1:19092 off :8080",
-		"-listen [::1]:1 -kafka localhost:02 -page off":                     "[::1]:1 localhost:2 off off",
-		"-id 2 -voters 1=127.0.0.1:1,2=127.0.0.1:2 -kafka-peers 2@[::1]:12": "127.0.0.1:2 [::1]:12 127.0.0.1:7080 off",
-		"-id 2 -voters 2=b:2 -listen :7 -kafka-peers 2=b:12" + secure:       ":7>b:2 b:12 127.0.0.1:7080 off",
-		"-listen :7 -advertise a -kafka :0 -kafka-advertise ::1" + secure:   ":7>a:7 :0>[::1]:0 127.0.0.1:7080 off",
-		"-advertise a -kafka off -kafka-peers 1=a:9 -page :80" + secure:     "a:7070 off :80 off",
-		"-insecure -kafka :9092 -kafka-advertise localhost":                 "127.0.0.1:7070 :9092>localhost:9092 127.0.0.1:7080 off",
+		"-listen 0 -kafka 19092 -page OFF -health :8080":                                "127.0.0.1:0 127.0.0.1:19092 off :8080",
+		"-listen [::1]:1 -kafka localhost:02 -page off":                                 "[::1]:1 localhost:2 off off",
+		"-dir d -id 2 -voters 1=127.0.0.1:1,2=127.0.0.1:2 -kafka-peers 2@[::1]:12":      "127.0.0.1:2 [::1]:12 127.0.0.1:7080 off",
+		"-memory-bytes 1GB -id 2 -voters 2=b:2 -listen :7 -kafka-peers 2=b:12" + secure: ":7>b:2 b:12 127.0.0.1:7080 off",
+		"-listen :7 -advertise a -kafka :0 -kafka-advertise ::1" + secure:               ":7>a:7 :0>[::1]:0 127.0.0.1:7080 off",
+		"-advertise a -kafka off -kafka-peers 1=a:9 -page :80" + secure:                 "a:7070 off :80 off",
+		"-insecure -kafka :9092 -kafka-advertise localhost":                             "127.0.0.1:7070 :9092>localhost:9092 127.0.0.1:7080 off",
 		"-certs c":                  "127.0.0.1:7070 off off off",
 		"-certs c -kafka 1 -page 2": "127.0.0.1:7070 127.0.0.1:1 127.0.0.1:2 off",
-		"-id 3 -voter-only -voters 1=[::1]:1,2=[::1]:2,3=[::1]:3": "[::1]:3 off 127.0.0.1:7080 off",
+		"-dir d -id 3 -voter-only -voters 1=[::1]:1,2=[::1]:2,3=[::1]:3": "[::1]:3 off 127.0.0.1:7080 off",
 	} {
 		o, _, err := parseServeOptions(args)
 		require.NoError(t, err, args)
@@ -73,6 +73,7 @@ func TestServeOptionsRefuseWithARemedy(t *testing.T) {
 		"-id 2 -voters 1=127.0.0.1:7070":       "-voters has 127.0.0.1:7070 for broker 1, but this is broker 2; correct -id",
 		"-id 2 -voters 1=127.0.0.1:0":          "-voters has port 0 for broker 1",
 		"-voters 1=[::1]:1 -advertise [::1]:2": "-advertise is [::1]:2, but -voters has [::1]:1 for this broker",
+		"-voters 1=[::1]:1":                    "-voters needs -dir, or -memory-bytes",
 		"-voters a:7070,b:7070":                `"a:7070" does not begin with a broker ID`,
 		"-voters 0=a:7070":                     "from 1 up",
 		"-voters 1=a":                          `broker 1: "a" is no address; give HOST:PORT`,

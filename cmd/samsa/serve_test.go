@@ -396,14 +396,14 @@ func TestServeKeepsItsDataAndJoinsACluster(t *testing.T) {
 	require.Zero(t, first.stop(), first)
 
 	first = startServe(t, "-dir", dir).awaitReady() // on another port
-	second := startServe(t, "-id", "2", "-rack", "west", "-voters", "1="+first.Addr, "-kafka-peers", "1="+first.Kafka+",2=127.0.0.1:0").awaitReady()
+	second := startServe(t, "-memory-bytes", "1GB", "-id", "2", "-rack", "west", "-voters", "1="+first.Addr, "-kafka-peers", "1="+first.Kafka+",2=127.0.0.1:0").awaitReady()
 	resp, err := dialKafka(t, second.Kafka, nil).metadata("orders")
 	require.NoError(t, err)
 	require.Len(t, resp.Brokers, 2)
 	require.Equal(t, second.Kafka, fmt.Sprint(resp.Brokers[1].Host, ":", resp.Brokers[1].Port))
 	require.Equal(t, "west", *resp.Brokers[1].Rack)
 
-	startServe(t, "-id", "3", "-voter-only", "-voters", "1="+first.Addr).awaitReady()
+	startServe(t, "-memory-bytes", "1GB", "-id", "3", "-voter-only", "-voters", "1="+first.Addr).awaitReady()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	require.Error(t, first.dial().Reassign(ctx, "orders", 0, []samsa.BrokerID{3}), "broker 3 holds no partitions")

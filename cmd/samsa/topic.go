@@ -20,7 +20,7 @@ import (
 // findTopic returns the named topic, or an error if it does not exist.
 func (c *invocation) findTopic(name string) (*samsa.Topic, error) {
 	t := c.client.Topic(name)
-	if len(t.Partitions()) == 0 {
+	if len(unexported.KnownPartitions(c.client, name)) == 0 {
 		return nil, c.unknownTopicError(name)
 	}
 	return t, nil
@@ -28,10 +28,12 @@ func (c *invocation) findTopic(name string) (*samsa.Topic, error) {
 
 // unknownTopicError explains why the client's metadata lacks a topic.
 func (c *invocation) unknownTopicError(name string) error {
-	if c.aclStatus() == aclsEnforced {
-		if _, err := unexported.Router(c.client).Find(c.ctx, name); errors.Is(err, samsa.ErrDenied) {
-			return fmt.Errorf("%w\ncheck the name, or have an administrator run samsa acl grant", err)
-		}
+	_, err := unexported.Router(c.client).Find(c.ctx, name)
+	switch {
+	case errors.Is(err, samsa.ErrDenied):
+		return fmt.Errorf("%w\ncheck the name, or have an administrator run samsa acl grant", err)
+	case err != nil && !errors.Is(err, samsa.ErrUnknownTopic): // no controller has confirmed its absence
+		return err
 	}
 	return fmt.Errorf("topic %q does not exist; samsa topic list shows the names", name)
 }
@@ -360,11 +362,12 @@ func alterTopic(f *flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
-		if cfg.KeyHistory && *total > len(t.Partitions()) {
+		grows := *total > len(unexported.KnownPartitions(c.client, t.Name()))
+		if cfg.KeyHistory && grows {
 			return cli.UsageError("-key-history fixes the number of partitions; add them first, with a separate command")
 		}
 		warning := ""
-		if *total > len(t.Partitions()) {
+		if grows {
 			warning = movedKeysWarning
 		}
 		if err := c.confirm("%schange topic %s to%s", warning, t.Name(), changes); err != nil {
@@ -392,7 +395,7 @@ func alterTopic(f *flagSet) func(*invocation) error {
 // keepOctalPartitionCount lets a script repeat the -partitions 010 for which an earlier release has created 8.
 func (c *invocation) keepOctalPartitionCount(f *flagSet, count *int) {
 	text := f.Lookup("partitions").Value.(*intFlagValue).text
-	if octal, differs := cli.OctalValue(text); differs && int64(len(c.client.Topic(c.args[0]).Partitions())) == octal {
+	if octal, differs := cli.OctalValue(text); differs && int64(len(unexported.KnownPartitions(c.client, c.args[0]))) == octal {
 		c.Warn("the topic keeps its %d partitions; remove the leading zero if you mean %d", octal, *count)
 		*count = int(octal)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -45,7 +46,7 @@ func describeScheduled(partitions []samsa.GroupPartition) (lines []string) {
 // warnAboutWaitTopics names the wait topics that a deletion has left behind. owns reports whether a
 // wait topic belonged to the deleted object, given the group in its name.
 func (c *invocation) warnAboutWaitTopics(owns func(waitTopic, group string) bool) {
-	left := slices.DeleteFunc(c.client.Topics(), func(name string) bool {
+	left := slices.DeleteFunc(unexported.KnownTopics(c.client), func(name string) bool {
 		group, role := topics.ParseName(name)
 		return role != topics.Wait || !owns(name, group)
 	})

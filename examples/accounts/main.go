@@ -92,7 +92,7 @@ func book(ctx context.Context, app *service.App, e Event) error {
 
 func main() {
 	ctx, stop := context.WithCancel(context.Background())
-	app, err := service.Open(ctx, service.Config{Broker: samsa.Config{MemoryLimit: 64 << 20}}) // set Dir for a disk
+	app, err := service.Open(ctx, service.Config{Broker: samsa.Config{InMemory: true}}) // or set Dir
 	if err != nil {
 		log.Fatal(err)
 	}

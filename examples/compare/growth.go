@@ -63,6 +63,7 @@ func scalingRowLabel(name string, n int) string { return fmt.Sprintf("%d %s", n,
 func cpuPerDelivery(ctx context.Context, cfg samsa.Config, setUp scalingSetup, n int) (micros float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+	cfg.InMemory = cfg.Dir == ""
 	broker, err := samsa.Open(ctx, cfg)
 	if err != nil {
 		return 0, err

@@ -245,7 +245,9 @@ func (d *drill) differences() string {
 }
 
 func readAll[T any](d *drill, topic service.Topic[T]) (values []T) {
-	for _, p := range d.city.Client().Topic(topic.Codec.Name).Partitions() {
+	partitions, err := d.city.Client().Topic(topic.Codec.Name).Partitions(d.t.Context())
+	require.NoError(d.t, err)
+	for _, p := range partitions {
 		start, end, err := p.Bounds(d.t.Context())
 		require.NoError(d.t, err)
 		for m, err := range topic.Codec.Read(p.Range(d.t.Context(), start, end.Offset)) {

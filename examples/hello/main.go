@@ -11,7 +11,7 @@ import (
 
 func main() {
 	ctx := context.Background()
-	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; set Dir to store it on disk
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true}) // or set Dir, to store it on disk
 	check(err)
 	defer func() { check(broker.Close()) }()
 	client := broker.Client()

@@ -224,7 +224,9 @@ func (d *drill) readLog() (all []int) {
 	broker, err := samsa.Open(d.t.Context(), samsa.Config{Dir: d.path("data")})
 	require.NoError(d.t, err)
 	defer broker.Close()
-	for _, p := range broker.Client().Topic(transfers.Name).Partitions() {
+	partitions, err := broker.Client().Topic(transfers.Name).Partitions(d.t.Context())
+	require.NoError(d.t, err)
+	for _, p := range partitions {
 		for t, err := range transfers.Read(p.Range(d.t.Context(), 0, -1)) {
 			require.NoError(d.t, err)
 			all = append(all, t.Value.Cents)

@@ -51,7 +51,7 @@ func main() {
 	}
 	ctx := context.Background()
 	db := openBooks(ctx, "file:books?mode=memory&cache=shared&"+sqliteSettings)
-	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; set Dir to store it on disk
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true}) // or set Dir, to store it on disk
 	check(err)
 	client := broker.Client()
 	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: transfers.Name, Partitions: 4}))

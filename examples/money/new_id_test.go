@@ -24,7 +24,7 @@ func TestPrintedSQLCarriesOffsetsOverToANewTopicID(t *testing.T) {
 	require.NoError(t, err)
 	link, err := tcp.New(tcp.Config{Listener: listener})
 	require.NoError(t, err)
-	broker, err := samsa.Open(ctx, samsa.Config{Addr: listener.Addr().String(), Transport: link})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: listener.Addr().String(), Transport: link})
 	require.NoError(t, err)
 	defer broker.Close()
 	client, db := broker.Client(), openBooks(ctx, filepath.Join(root, "books.db")+"?"+sqliteSettings)

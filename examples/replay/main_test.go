@@ -58,7 +58,9 @@ func TestReplayCopiesRecordsAtRequestedSpeed(t *testing.T) {
 		require.Equal(t, int64(120), sent)
 		require.InDelta(t, 2*time.Second, time.Since(begin), float64(100*time.Millisecond))
 		var seen [7]int // the last order number seen for each key
-		for _, p := range client.Topic("orders-test").Partitions() {
+		partitions, err := client.Topic("orders-test").Partitions(ctx)
+		require.NoError(t, err)
+		for _, p := range partitions {
 			for rec, err := range p.Range(ctx, 0, -1) {
 				require.NoError(t, err)
 				var key, order int

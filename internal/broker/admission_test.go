@@ -66,7 +66,7 @@ func TestServerWaitsForRegistrationOfSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openBroker(t)
 		require.NoError(t, b.Ready(t.Context()))
-		follower, err := samsa.Open(t.Context(), samsa.Config{ID: 2, Addr: "b", Transport: b.network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
+		follower, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, ID: 2, Addr: "b", Transport: b.network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
 		require.NoError(t, err)
 		defer follower.Close()
 		require.NoError(t, follower.Ready(t.Context()))

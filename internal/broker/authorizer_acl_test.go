@@ -171,7 +171,7 @@ func TestRelayedRequestsAreNotSubjectToACLs(t *testing.T) {
 		b.enforce(t)
 		_, err := unexported.Client(b.Client()).Relay.Relay(t.Context(), partition.NoBroker, protocol.DeleteTopic.RequestFrame(partition.DeleteTopicRequest{Name: "rides"}))
 		require.NoError(t, err)
-		require.Empty(t, b.Client().Topics())
+		require.Empty(t, unexported.KnownTopics(b.Client()))
 	})
 }
 

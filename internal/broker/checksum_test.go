@@ -34,7 +34,7 @@ func (n corruptingNode) Call(ctx context.Context, to transport.Addr, f transport
 // a transport, even if the client is in the same process.
 func TestLeaderVerifiesBatchesFromTransport(t *testing.T) {
 	network := transport.NewNetwork()
-	broker, err := samsa.Open(t.Context(), samsa.Config{ID: 1, Addr: "a", Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, ID: 1, Addr: "a", Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
 	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "t"}))

@@ -23,7 +23,7 @@ import (
 func withRouter(t *testing.T, test func(t *testing.T, own *samsa.Client, r *cluster.Router)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		b, err := samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: network})
+		b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "a", Transport: network})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, b.Close()) }()
 		client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"a"}, Transport: network})

@@ -52,7 +52,7 @@ func openBroker(t *testing.T, voters ...samsa.Voter) *testBroker {
 	t.Helper()
 	b := &testBroker{network: transport.NewNetwork()}
 	var err error
-	b.Broker, err = samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: b, Voters: voters, Authorize: b.authorize})
+	b.Broker, err = samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "a", Transport: b, Voters: voters, Authorize: b.authorize})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, b.Close()) })
 	return b
@@ -308,7 +308,7 @@ func TestClientWithoutRightsIsRejected(t *testing.T) {
 		require.Equal(t, c.wantAuthorizeCalls, checked)
 		require.Equal(t, c.kind, resp.Kind)
 		require.Len(t, resp.Data, c.wantDataEntries)
-		require.Equal(t, []string{"fares", "rides"}, b.Client().Topics())
+		require.Equal(t, []string{"fares", "rides"}, unexported.KnownTopics(b.Client()))
 		if c.wantRejection != nil {
 			require.Equal(t, encode(c.wantRejection), resp.Head)
 			return

@@ -68,16 +68,6 @@ func (r *Router) AwaitRestored(ctx context.Context, topics ...string) error {
 	return nil
 }
 
-// AwaitTopicList prepares the view for a caller that lists topics or partitions without a context.
-// It waits for a recovery only if a controller responds. Otherwise the broker may need a port that
-// the caller has yet to open.
-func (r *Router) AwaitTopicList() {
-	r.SyncMetadataBestEffort()
-	if !r.lastSyncFailed.Load() {
-		_ = r.AwaitRecovery(r.ctx) // the App reports a failure
-	}
-}
-
 type noRecoveryWaitKey struct{}
 
 // WithoutRecoveryWait returns a context for monitoring, whose reads show a recovery in progress

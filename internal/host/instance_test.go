@@ -15,7 +15,7 @@ import (
 
 func TestOpenHoldsTopicCreationUntilStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		in, err := Open(t.Context(), Config{Options: new(Options), Store: storetest.Memory(), Logger: slog.New(slog.DiscardHandler)}, samsa.Config{}, nil)
+		in, err := Open(t.Context(), Config{Options: new(Options), Store: storetest.Memory(), Logger: slog.New(slog.DiscardHandler)}, samsa.Config{InMemory: true}, nil)
 		require.NoError(t, err)
 		defer in.Broker.Close()
 		created := make(chan error, 1)

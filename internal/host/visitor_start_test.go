@@ -17,7 +17,7 @@ func TestPageAndProbesRespondBeforeTheBrokerHasJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
 		open := func(id samsa.BrokerID) *samsa.Broker {
-			b, err := samsa.Open(t.Context(), samsa.Config{ID: id, Addr: fmt.Sprint(id), Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "1"}, {ID: 2, Addr: "2"}}})
+			b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, ID: id, Addr: fmt.Sprint(id), Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "1"}, {ID: 2, Addr: "2"}}})
 			require.NoError(t, err)
 			t.Cleanup(func() { b.Close() })
 			return b

@@ -14,7 +14,7 @@ import (
 // Clients close their fetch session with such a request.
 func TestFetchWithoutPartitionsReturnsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		broker, err := samsa.Open(t.Context(), samsa.Config{})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 		require.NoError(t, err)
 		defer broker.Close()
 		require.NoError(t, broker.Ready(t.Context()))

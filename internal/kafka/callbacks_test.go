@@ -39,7 +39,7 @@ func TestLoginPanicIsDeniedAndReachesTheClientsLogger(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var logged strings.Builder
-			broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))})
+			broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))})
 			require.NoError(t, err)
 			defer broker.Close()
 			cfg.Client, cfg.Listener, cfg.TLS = broker.Client(), make(idleListener), new(tls.Config)

@@ -49,7 +49,7 @@ func dialBrokerOverTCP(t *testing.T) *samsa.Client {
 	port := pipeListener{make(idleListener), make(chan net.Conn)}
 	tr, err := tcp.New(tcp.Config{Listener: port, Dial: port.dial})
 	require.NoError(t, err)
-	b, err := samsa.Open(t.Context(), samsa.Config{Addr: port.Addr().String(), Transport: tr})
+	b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: port.Addr().String(), Transport: tr})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = b.Close() })
 	client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{port.Addr().String()}, Transport: tr})

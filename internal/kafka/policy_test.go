@@ -16,7 +16,7 @@ import (
 
 func TestListenerOfBrokerWithoutQuorumServesOnlyMetadata(t *testing.T) {
 	withWireFixture(t, 1, func(t *testing.T, f *wireFixture) {
-		b, err := samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: transport.NewNetwork(), Voters: []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}}})
+		b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "a", Transport: transport.NewNetwork(), Voters: []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}}})
 		require.NoError(t, err)
 		defer b.Close()
 		f.connect(Config{Client: b.Client()}, memoryBudgetBytes)

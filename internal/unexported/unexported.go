@@ -19,6 +19,19 @@ func Client(c *samsa.Client) cluster.ClientInternals { return cluster.Root.Clien
 // Router returns the router of a client.
 func Router(c *samsa.Client) *cluster.Router { return Client(c).Router }
 
+// KnownTopics is like [samsa.Client.Topics], but uses the cached metadata in an outage.
+func KnownTopics(c *samsa.Client) []string { return Router(c).KnownTopicNames() }
+
+// KnownPartitions is like [samsa.Topic.Partitions], but uses the cached metadata in an outage. The list
+// is empty if the client does not know the topic.
+func KnownPartitions(c *samsa.Client, topic string) []*samsa.Partition {
+	all := make([]*samsa.Partition, Router(c).KnownPartitionCount(topic))
+	for i := range all {
+		all[i] = c.Topic(topic).Partition(samsa.PartitionID(i))
+	}
+	return all
+}
+
 // Consumer returns the engine of a consumer.
 func Consumer(c *samsa.Consumer) *consume.Consumer { return cluster.Root.Consumer(c) }
 

@@ -41,7 +41,7 @@ func TestLoopWarnsOfOffsetInsideGapOfEvents(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var warnings lostEventsCounter
-				broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(slog.NewTextHandler(&warnings, nil))})
+				broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Logger: slog.New(slog.NewTextHandler(&warnings, nil))})
 				require.NoError(t, err)
 				defer broker.Close()
 				client := broker.Client()

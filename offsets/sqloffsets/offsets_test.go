@@ -21,7 +21,7 @@ import (
 // number of records, and returns its client.
 func startBrokerWithRecords(t *testing.T, records int) *samsa.Client {
 	t.Helper()
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	client := broker.Client()

@@ -16,7 +16,7 @@ import (
 func TestConsumerWarnsAboutDeferredSQLiteTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		require.NoError(t, err)
 		require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "rides"}))
 		produceRecords(t, broker.Client(), 1)

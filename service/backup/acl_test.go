@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -60,7 +61,7 @@ func TestRecoverRestoresACLsBeforeTheTopics(t *testing.T) {
 			require.Equal(f, want, c.permissions())
 			require.True(f, c.recover().ACLs)
 			require.Equal(f, []string{"0:secret"}, c.as("alice").contents("orders", 0))
-			require.Empty(f, c.as("bob").client.Topics())
+			require.Empty(f, unexported.KnownTopics(c.as("bob").client))
 		}
 	})
 }
@@ -100,7 +101,7 @@ func TestRestoreOfACLsNeedsAWholeArchiveAndANewCluster(t *testing.T) {
 				require.Equal(f, tt.restored, report.ACLs)
 				if tt.failure != "" {
 					require.ErrorContains(f, err, tt.failure)
-					require.Empty(f, c.asBroker().client.Topics())
+					require.Empty(f, unexported.KnownTopics(c.asBroker().client))
 					return
 				}
 				require.NoError(f, err)

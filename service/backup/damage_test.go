@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -66,7 +67,7 @@ func TestDamageNamesObjectAndNewestUsablePoint(t *testing.T) {
 						require.ErrorContains(f, err, fmt.Sprint("the newest usable point is ", c.usable, " of "))
 					}
 				}
-				require.Empty(f, g.client.Topics())
+				require.Empty(f, unexported.KnownTopics(g.client))
 
 				if c.usable == 0 {
 					require.ErrorContains(f, recoverErr, "no point is usable")
@@ -191,7 +192,7 @@ func TestRecoverRefusesArchiveWithoutPointsOrWriteAccess(t *testing.T) {
 		})
 		_, err := backup.Recover(f.ctx, g.client, f.store)
 		require.ErrorContains(f, err, "needs to write to the archive")
-		require.Empty(f, g.client.Topics())
+		require.Empty(f, unexported.KnownTopics(g.client))
 		for _, name := range f.objects("points") {
 			f.alter(name, remove)
 		}

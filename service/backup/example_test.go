@@ -19,7 +19,7 @@ func Example() {
 
 	for _, item := range []string{"tea", "cake"} {
 		ctx, stop := context.WithCancel(context.Background())
-		broker, err := samsa.Open(ctx, samsa.Config{})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 		check(err)
 		client := broker.Client()
 

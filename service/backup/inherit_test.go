@@ -101,7 +101,7 @@ func TestDialledWriterFollowsRecovery(t *testing.T) {
 	for _, outage := range []time.Duration{0, 12 * time.Second, time.Minute} {
 		t.Run(outage.String(), func(t *testing.T) {
 			run(t, func(f *fixture) {
-				cfg := samsa.Config{ID: 1, Addr: "broker", Transport: transport.NewNetwork(), Voters: []samsa.Voter{{ID: 1, Addr: "broker"}}}
+				cfg := samsa.Config{InMemory: true, ID: 1, Addr: "broker", Transport: transport.NewNetwork(), Voters: []samsa.Voter{{ID: 1, Addr: "broker"}}}
 				broker, err := samsa.Open(f.ctx, cfg)
 				require.NoError(f, err)
 				dial := func(store backup.Store) *fixture {

@@ -30,6 +30,7 @@ func (f *fixture) startInstances(dirs ...string) (all []*instance) {
 	}
 	for i, dir := range dirs {
 		cfg.ID, cfg.Addr, cfg.Dir = cfg.Voters[i].ID, cfg.Voters[i].Addr, dir
+		cfg.InMemory = cfg.Dir == ""
 		broker, err := samsa.Open(f.ctx, cfg)
 		require.NoError(f, err)
 		f.Cleanup(func() { _ = broker.Close() })

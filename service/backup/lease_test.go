@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
 	"github.com/samsalog/samsa/service/health"
@@ -77,7 +78,7 @@ func TestRecoverRefusesArchiveOfIdleOwner(t *testing.T) {
 			for range 6 {
 				require.ErrorIs(f, staging.tryRecover(), backup.ErrForeign)
 			}
-			require.Empty(f, staging.client.Topics())
+			require.Empty(f, unexported.KnownTopics(staging.client))
 			require.Len(f, f.objects("leases"), 8)
 			require.NoError(f, stop())
 		})
@@ -276,7 +277,7 @@ func TestTopicCreationWaitsForRecovery(t *testing.T) {
 		time.AfterFunc(time.Second, func() { created <- next.client.EnsureTopic(f.ctx, samsa.TopicConfig{Name: "invoices"}) })
 		next.requireRecoveryAfter(leaseTerm)
 		require.NoError(f, <-created)
-		require.Equal(f, []string{"invoices", "orders"}, next.client.Topics())
+		require.Equal(f, []string{"invoices", "orders"}, unexported.KnownTopics(next.client))
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
@@ -20,7 +21,7 @@ const rewrittenMessage = "damaged replica rewritten from memory"
 
 // flipOffsetsTopic damages the first batch of each partition that has one, and returns their number.
 func (f *fixture) flipOffsetsTopic() (n int) {
-	for _, p := range f.client.Topic(topics.Offsets).Partitions() {
+	for _, p := range unexported.KnownPartitions(f.client, topics.Offsets) {
 		if f.cluster.Disk(1).FlipBit(filepath.Join("samsa", fmt.Sprint(topics.Offsets, "-", p.ID()), "00000000000000000000.log"), 64, 0) == nil {
 			n++
 		}

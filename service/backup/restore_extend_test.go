@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -117,7 +118,7 @@ func TestRecoverRefusesToOmitRecordsOfALongOutage(t *testing.T) {
 			_, err := backup.Recover(f.ctx, f.client, f.store)
 			require.ErrorIs(f, err, backup.ErrIncomplete)
 			require.ErrorContains(f, err, want)
-			require.Empty(f, f.client.Topics())
+			require.Empty(f, unexported.KnownTopics(f.client))
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -163,7 +164,7 @@ func TestRestoreNeverOverwritesOrReusesAnID(t *testing.T) {
 			_, err = backup.Restore(f.ctx, g.client, f.store, backup.RestoreConfig{Topics: []string{"ord*"}})
 			require.ErrorIs(f, err, backup.ErrTopicIDUsed)
 			require.ErrorContains(f, err, "UPDATE samsa_offsets")
-			require.Equal(f, []string{"invoices"}, g.client.Topics())
+			require.Equal(f, []string{"invoices"}, unexported.KnownTopics(g.client))
 
 			topic := g.restore(backup.RestoreConfig{Topics: []string{"orders"}, NewIDs: true}).Topics[0]
 			require.NotEqual(f, topic.ArchivedID, topic.ID)
@@ -194,7 +195,7 @@ func TestRestoreRejectsBadConfigBeforeAnyChange(t *testing.T) {
 		} {
 			_, err := backup.Restore(f.ctx, g.client, f.store, cfg)
 			require.ErrorContains(f, err, want)
-			require.Empty(f, g.client.Topics())
+			require.Empty(f, unexported.KnownTopics(g.client))
 		}
 	})
 }

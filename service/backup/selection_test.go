@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport"
@@ -51,7 +52,7 @@ func TestSelectionsKeepTheTopicsThatSamsaCreates(t *testing.T) {
 		g := f.newCluster(1)
 		g.restore(backup.RestoreConfig{Topics: []string{"*.eu"}})
 		want := []string{"orders.eu", receipts, topics.DeadLetterTopic("mail"), topics.RequeueTopic("mail"), topics.WaitTopic("mail", "orders.eu")}
-		require.ElementsMatch(f, want, g.client.Topics())
+		require.ElementsMatch(f, want, unexported.KnownTopics(g.client))
 		require.Equal(f, []string{"0:k=receipt"}, g.contents(receipts, 0))
 		require.Len(f, g.restore(backup.RestoreConfig{Topics: []string{"*.us"}}).Topics, 1, "the receipts exist by now")
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 func TestBacklogOfOneKeyLetsOtherKeysPass(t *testing.T) {
@@ -50,6 +51,6 @@ func TestBacklogOfOneKeyIsNotCopiedWithoutIdleWorker(t *testing.T) {
 		cfg.Workers = 1
 		f.startHandlers(cfg, func(context.Context, samsa.Record) error { time.Sleep(time.Second); return nil })
 		time.Sleep(time.Minute)
-		require.NotContains(f, f.client.Topics(), topics.WaitTopic("mail", "orders"))
+		require.NotContains(f, unexported.KnownTopics(f.client), topics.WaitTopic("mail", "orders"))
 	})
 }

@@ -17,7 +17,7 @@ import (
 // partition and commit the others.
 func TestCommitDropsLostPartitions(t *testing.T) {
 	ctx := t.Context()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
 	client := broker.Client()

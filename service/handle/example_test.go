@@ -15,7 +15,7 @@ import (
 func ExampleRun() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func ExampleRun() {
 
 // openShop returns a client with the topic "orders", and a producer.
 func openShop(ctx context.Context) (client *samsa.Client, producer *samsa.Producer, closeBroker func() error) {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		log.Fatal(err)
 	}

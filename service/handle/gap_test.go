@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps/gaptest"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -28,7 +29,7 @@ func (f *fixture) unhandledRecords() (n int) {
 }
 
 // appendGaps pads all topics but Samsa's own, as a restore does.
-func (f *fixture) appendGaps() { gaptest.Append(f, f.client, f.client.Topics()...) }
+func (f *fixture) appendGaps() { gaptest.Append(f, f.client, unexported.KnownTopics(f.client)...) }
 
 func TestHandlersKeepUnfinishedRecordsOnBothSidesOfAGap(t *testing.T) {
 	for name, useWaitTopic := range map[string]bool{"in the commit": false, "in the wait topic": true} {
@@ -61,7 +62,7 @@ func TestHandlersKeepUnfinishedRecordsOnBothSidesOfAGap(t *testing.T) {
 
 				sendBatch("before")
 				f.runHandlersBriefly(cfg, handler)
-				require.Equal(t, useWaitTopic, len(f.client.Topics()) == 5, "%v", f.client.Topics())
+				require.Equal(t, useWaitTopic, len(unexported.KnownTopics(f.client)) == 5, "%v", unexported.KnownTopics(f.client))
 				f.appendGaps()
 				require.Equal(t, failing, f.unhandledRecords())
 				sendBatch("after")

@@ -22,7 +22,7 @@ func withTwoInstances(t *testing.T, test func(f *fixture, second *samsa.Broker))
 		var brokers []*samsa.Broker
 		for _, v := range voters {
 			b, err := samsa.Open(t.Context(), samsa.Config{
-				ID: v.ID, Addr: v.Addr, Voters: voters, Transport: network, VoterOnly: v.ID == 3, Logger: slog.New(slog.DiscardHandler),
+				InMemory: true, ID: v.ID, Addr: v.Addr, Voters: voters, Transport: network, VoterOnly: v.ID == 3, Logger: slog.New(slog.DiscardHandler),
 			})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = b.Close() })

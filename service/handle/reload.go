@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // A partition whose output has been discarded is reloaded: it starts again from the group's commit, as it
@@ -82,7 +83,7 @@ func (r *reloader) apply() {
 		return
 	}
 	r.mu.Unlock()
-	existing := r.client.Topics() // may wait for the controller
+	existing := unexported.KnownTopics(r.client) // may wait for the controller
 	r.mu.Lock()
 	for _, l := range slices.DeleteFunc(r.toApply, func(l reload) bool { return l.placeholder.ownership != owned }) {
 		_ = r.consumer.Seek(l.placeholder.tp, l.position.Offset) // fails only if the partition is being lost

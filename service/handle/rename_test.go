@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
 )
@@ -193,9 +194,9 @@ func TestFormerNameIsRememberedForAWeek(t *testing.T) {
 		f.handleAsMail("1")
 		f.runHandlersBriefly(groupConfig("post", "mail"), noopHandler)
 		time.Sleep(6 * 24 * time.Hour)
-		require.Contains(f, f.client.Topics(), "mail.dead")
+		require.Contains(f, unexported.KnownTopics(f.client), "mail.dead")
 		time.Sleep(2 * 24 * time.Hour)
-		require.False(f, slices.ContainsFunc(f.client.Topics(), func(name string) bool { return strings.HasPrefix(name, "mail.") }))
+		require.False(f, slices.ContainsFunc(unexported.KnownTopics(f.client), func(name string) bool { return strings.HasPrefix(name, "mail.") }))
 	})
 }
 

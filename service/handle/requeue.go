@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/rename"
 )
@@ -32,7 +33,7 @@ const forwardTopicCheckInterval = time.Minute
 // permission for them.
 func requeueTopics(client *samsa.Client, cfg Config) []string {
 	names := []string{topics.RequeueTopic(cfg.Group)}
-	existing := client.Topics()
+	existing := unexported.KnownTopics(client)
 	sources := slices.DeleteFunc(slices.Clone(existing), func(name string) bool { return !topics.MatchAny(cfg.Topics, name) })
 	sources = slices.Compact(slices.Sorted(slices.Values(append(sources, cfg.Topics...)))) // a named topic may have been deleted
 	for _, topic := range sources {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/stretchr/testify/require"
 )
@@ -19,7 +20,7 @@ import (
 // and without retention limits.
 func (f *fixture) requireRequeueTopicsEmpty(topics int) {
 	f.Helper()
-	for _, name := range f.client.Topics() {
+	for _, name := range unexported.KnownTopics(f.client) {
 		if !group.IsRequeueTopic("mail", name) {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/statetest"
 )
@@ -72,7 +73,7 @@ func (f *fixture) produceToEachPartition(keys ...string) {
 	p, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(f, err)
 	var recs []samsa.Record
-	for _, part := range f.client.Topic("orders").Partitions() {
+	for _, part := range unexported.KnownPartitions(f.client, "orders") {
 		for _, key := range keys {
 			recs = append(recs, samsa.Record{Topic: "orders", Partition: part.ID(), Key: []byte(key), Value: []byte("1")})
 		}

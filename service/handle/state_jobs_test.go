@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/jobs"
 )
@@ -36,7 +37,7 @@ func TestSustainedHotKeyKeepsItsOrderAndRate(t *testing.T) {
 			stop := startState(f, handle.Config{}, totalsState, count)
 			time.Sleep(records * perRecord * 2 / 3)
 			stop()
-			require.Contains(f, f.client.Topics(), topics.WaitTopic("mail", "orders"))
+			require.Contains(f, unexported.KnownTopics(f.client), topics.WaitTopic("mail", "orders"))
 		}
 		require.Equal(f, map[string]int{"a": records}, readState(f, totalsState))
 		require.Empty(f, f.deadLetters())

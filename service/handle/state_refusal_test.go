@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
@@ -68,7 +69,7 @@ func TestStatePausesAfterItsTopicIsDeleted(t *testing.T) {
 		f.produce(keyed("a", "2"))
 		time.Sleep(time.Minute)
 		f.requireLogged(1, `level=ERROR msg="`+statePaused)
-		require.NotContains(f, f.client.Topics(), "totals")
+		require.NotContains(f, unexported.KnownTopics(f.client), "totals")
 		f.requirePause("the state topic was deleted")
 
 		stop()
@@ -165,7 +166,7 @@ func TestStateAfterRestore(t *testing.T) {
 				require.NoError(f, err)
 
 				if f.deniedOperations.Clear(); cfg.NewIDs {
-					for _, name := range f.client.Topics() {
+					for _, name := range unexported.KnownTopics(f.client) {
 						require.NoError(f, f.client.DeleteTopic(f.Context(), name))
 					}
 				} else {
@@ -200,7 +201,7 @@ func TestUnrelatedBackupSelectionOmitsOwnerTopic(t *testing.T) {
 			other := samsatest.Start(f.T, 1).Client()
 			_, err = backup.Restore(f.Context(), other, store, backup.RestoreConfig{Topics: selections[1]})
 			require.NoError(f, err)
-			require.Equal(f, refunds, other.Topics())
+			require.Equal(f, refunds, unexported.KnownTopics(other))
 		})
 	}
 }
@@ -214,7 +215,7 @@ func TestStateDetectsLossOfOffsetsAfterRestoreWithNewIDs(t *testing.T) {
 		store := storetest.Memory()
 		_, err := backup.Once(f.Context(), f.client, store, backup.Config{})
 		require.NoError(f, err)
-		for _, name := range f.client.Topics() {
+		for _, name := range unexported.KnownTopics(f.client) {
 			require.NoError(f, f.client.DeleteTopic(f.Context(), name))
 		}
 		_, err = backup.Restore(f.Context(), f.client, store, backup.RestoreConfig{NewIDs: true})

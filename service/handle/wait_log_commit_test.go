@@ -42,7 +42,7 @@ func (d requestDropper) Call(ctx context.Context, to transport.Addr, req transpo
 func TestCommitWaitsForTombstones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "broker", Transport: network})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "broker", Transport: network})
 		require.NoError(t, err)
 		defer broker.Close()
 		var drop atomic.Bool
@@ -80,7 +80,7 @@ func TestCommitWaitsForTombstones(t *testing.T) {
 func TestFormerOwnerStoresNothingInNewWaitTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "broker", Transport: network})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "broker", Transport: network})
 		require.NoError(t, err)
 		defer broker.Close()
 		var drop atomic.Bool

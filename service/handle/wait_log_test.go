@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -68,7 +69,7 @@ func (l *successLog) requireEachOnceInOrder(t require.TestingT, recs []samsa.Rec
 }
 
 func (f *fixture) waitTopic() string {
-	names := slices.DeleteFunc(f.client.Topics(), func(name string) bool { return !strings.HasPrefix(name, "mail.wait-") })
+	names := slices.DeleteFunc(unexported.KnownTopics(f.client), func(name string) bool { return !strings.HasPrefix(name, "mail.wait-") })
 	require.Len(f, names, 1)
 	return names[0]
 }
@@ -275,7 +276,7 @@ func TestWaitTopicGrowsWithItsSource(t *testing.T) {
 		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 3))
 		f.produce(numbered(1000, strconv.Itoa)...)
 		time.Sleep(time.Minute)
-		require.Len(f, f.client.Topic(f.waitTopic()).Partitions(), 3)
+		require.Len(f, unexported.KnownPartitions(f.client, f.waitTopic()), 3)
 		require.EqualValues(f, 1001, f.lag())
 	})
 }

@@ -37,7 +37,7 @@ func TestOnlySmallMixedWritesShareABatch(t *testing.T) {
 // Otherwise the tombstone of a record's earlier copy would delete its new one.
 func TestStoreWritesTombstonesBeforePayloads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		broker, err := samsa.Open(t.Context(), samsa.Config{})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 		require.NoError(t, err)
 		defer broker.Close()
 		client := broker.Client()

@@ -57,7 +57,7 @@ func startWithOrders(t *testing.T, brokers int) (*samsatest.Cluster, *samsa.Clie
 
 func TestCheckCollectsTopicsAndGroupsOfHealthyBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		broker, err := samsa.Open(t.Context(), samsa.Config{})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 		require.NoError(t, err)
 		defer broker.Close()
 		require.NoError(t, broker.Ready(t.Context()))
@@ -117,7 +117,7 @@ func TestCheckFindsLostVote(t *testing.T) {
 		voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 		brokers := make([]*samsa.Broker, len(voters))
 		startEmpty := func(i int) {
-			b, err := samsa.Open(ctx, samsa.Config{ID: voters[i].ID, Addr: voters[i].Addr, Voters: voters, Transport: network, DisableSelfHealing: true})
+			b, err := samsa.Open(ctx, samsa.Config{InMemory: true, ID: voters[i].ID, Addr: voters[i].Addr, Voters: voters, Transport: network, DisableSelfHealing: true})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = b.Close() })
 			brokers[i] = b
@@ -242,7 +242,7 @@ func (e earlierRelease) Join(addr transport.Addr, h transport.Handler) (transpor
 func TestCheckFindsStalledGroupOnEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: earlierRelease{network}})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "a", Transport: earlierRelease{network}})
 		require.NoError(t, err)
 		defer broker.Close()
 		client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"a"}, Transport: network})

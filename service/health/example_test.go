@@ -11,7 +11,7 @@ import (
 
 func ExampleCheck() {
 	ctx := context.Background()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		log.Fatal(err)
 	}

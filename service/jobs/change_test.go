@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/control"
 	"github.com/samsalog/samsa/service/jobs"
@@ -235,7 +236,7 @@ func TestCancelFailsAtOnceWithoutCapableMember(t *testing.T) {
 		_, err = old.Poll(f.Context(), 1)
 		require.NoError(f, err)
 		requireError(samsa.ErrUnsupported)
-		require.NotContains(f, f.client.Topics(), topics.ControlTopic("mail"))
+		require.NotContains(f, unexported.KnownTopics(f.client), topics.ControlTopic("mail"))
 	})
 }
 

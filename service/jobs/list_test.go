@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/jobs"
 )
 
@@ -46,7 +47,7 @@ func TestListShowsErrorOfShortRetry(t *testing.T) {
 		f.send("a fail", "b ok", "a behind")
 		f.start()
 		require.Equal(f, []string{"retrying fail 1 failure 1", "waiting behind 0"}, f.summary(jobs.Query{}))
-		require.NotContains(f, f.client.Topics(), topics.WaitTopic("mail", "orders"))
+		require.NotContains(f, unexported.KnownTopics(f.client), topics.WaitTopic("mail", "orders"))
 	})
 }
 

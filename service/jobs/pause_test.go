@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
@@ -78,7 +79,7 @@ func TestPauseHoldsRecordsOfEveryKindOfHandlerInOrder(t *testing.T) {
 				start()
 				f.cluster.Advance(f, 2*day)
 				require.Equal(f, []string{"0"}, f.takeCalls())
-				require.NotContains(f, f.client.Topics(), topics.WaitTopic("mail", "orders"), "the backlog stays in its topic")
+				require.NotContains(f, unexported.KnownTopics(f.client), topics.WaitTopic("mail", "orders"), "the backlog stays in its topic")
 				for _, topic := range f.config.Stats.Topics() {
 					require.Empty(f, topic.Paused, "that would mean failing records")
 				}
@@ -228,7 +229,7 @@ func TestPauseIsRefusedIfItWouldBeIgnored(t *testing.T) {
 			require.ErrorIs(f, err, want)
 			require.ErrorContains(f, err, text)
 			require.Less(f, time.Since(began), time.Second)
-			require.NotContains(f, f.client.Topics(), topics.ControlTopic(group))
+			require.NotContains(f, unexported.KnownTopics(f.client), topics.ControlTopic(group))
 		}
 		requireRefusal("mail", samsa.ErrUnknownGroup, `"mail"`)
 		require.ErrorIs(f, jobs.Resume(f.Context(), f.client, "mail"), samsa.ErrUnknownGroup)
@@ -342,7 +343,7 @@ func TestPauseOutlivesDeletionOfItsGroup(t *testing.T) {
 		require.NoError(f, f.client.Group("mail").Delete(f.Context()))
 		f.resume()
 		time.Sleep(3 * day)
-		require.NotContains(f, f.client.Topics(), topics.ControlTopic("mail"))
+		require.NotContains(f, unexported.KnownTopics(f.client), topics.ControlTopic("mail"))
 	})
 }
 
@@ -439,7 +440,7 @@ func (s *staleAtJoin) Call(ctx context.Context, to transport.Addr, req transport
 func TestPauseCoversMemberThatJoinsWithStaleMetadata(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		network := transport.NewNetwork()
-		broker, err := samsa.Open(f.Context(), samsa.Config{Addr: "broker", Transport: network})
+		broker, err := samsa.Open(f.Context(), samsa.Config{InMemory: true, Addr: "broker", Transport: network})
 		require.NoError(f, err)
 		f.Cleanup(func() { require.NoError(f, broker.Close()) })
 		f.client = broker.Client()

@@ -13,7 +13,7 @@ import (
 
 // A service serves its probes and metrics from the same mux as its own routes.
 func Example() {
-	broker, err := samsa.Open(context.Background(), samsa.Config{})
+	broker, err := samsa.Open(context.Background(), samsa.Config{InMemory: true})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func TestBrokerWithoutQuorumIsLiveButNotReady(t *testing.T) {
 }
 
 func TestClosedBrokerFailsLivenessAndReadinessChecks(t *testing.T) {
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	require.NoError(t, broker.Close())
 	for _, h := range []http.Handler{ops.Live(broker), ops.Ready(broker)} {

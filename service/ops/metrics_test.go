@@ -130,7 +130,7 @@ func TestMetricsReportClientBrokerAndClusterState(t *testing.T) {
 }
 
 func TestMetricsAreServedAfterBrokerCloses(t *testing.T) {
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	require.NoError(t, broker.Close())
 	require.Contains(t, scrapeMetrics(t, ops.Metrics(ops.MetricsConfig{Broker: broker, Groups: []string{"mail"}})), "samsa_cluster_has_controller")

@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 func startBrokerWithOrdersTopic(t *testing.T) (*samsa.Client, *samsa.Producer) {
 	t.Helper()
 	spanRecorder.Reset()
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	client := broker.Client()

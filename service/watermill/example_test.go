@@ -17,7 +17,7 @@ import (
 func Example() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 func TestFailedSubscriptionReachesTheClientsLogger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged strings.Builder
-		broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
 		require.NoError(t, err)
 		s, err := NewSubscriber(broker.Client(), SubscriberConfig{Consumer: samsa.ConsumerConfig{OnAssigned: func([]samsa.TopicPartition) { panic("boom") }}})
 		require.NoError(t, err)

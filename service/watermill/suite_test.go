@@ -15,7 +15,7 @@ import (
 // openClient starts an in-memory broker and returns its client.
 func openClient(t *testing.T) *samsa.Client {
 	t.Helper()
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	return broker.Client()

@@ -20,7 +20,7 @@ func ExampleListen() {
 }
 
 func serveKafka(ctx context.Context) error {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport/kafka/kafkatest"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -59,7 +60,7 @@ func TestManualReplicaAssignmentIsValidatedAndApplied(t *testing.T) {
 
 	code, text := createTopic("a", true, unchanged, []int32{3, 1}, []int32{2, 3})
 	require.Zero(t, code, text)
-	require.Empty(t, cluster.Client().Topics())
+	require.Empty(t, unexported.KnownTopics(cluster.Client()))
 	code, text = createTopic("a", false, unchanged, []int32{3, 1}, []int32{2, 3})
 	require.Zero(t, code, text)
 	requireReplicas("a", []samsa.BrokerID{2, 3}, []samsa.BrokerID{3, 1})
@@ -108,5 +109,5 @@ func TestManualReplicaAssignmentIsValidatedAndApplied(t *testing.T) {
 		require.Equal(t, tt.want.Code, code, text)
 		require.Contains(t, text, tt.text)
 	}
-	require.Equal(t, []string{"a", "c"}, cluster.Client().Topics())
+	require.Equal(t, []string{"a", "c"}, unexported.KnownTopics(cluster.Client()))
 }

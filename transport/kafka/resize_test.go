@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport/kafka/kafkatest"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -30,7 +31,7 @@ func TestAssignmentThatResizeForbidsCreatesNoTopic(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, kerr.InvalidReplicaAssignment.Code, resp.Topics[0].ErrorCode)
 		require.Contains(t, *resp.Topics[0].ErrorMessage, reason)
-		require.Empty(t, client.Topics())
+		require.Empty(t, unexported.KnownTopics(client))
 	}
 	require.NoError(t, client.Drain(ctx, 3, samsa.ResizeConfig{}))
 	requireRefused("broker 3 is drained", 3, 1)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport/kafka"
 	"github.com/samsalog/samsa/transport/kafka/kafkatest"
@@ -81,7 +82,7 @@ func TestTopicsCanBeCreatedExpandedAndDeleted(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, deleted["a"].Err)
 	require.ErrorIs(t, deleted["none"].Err, kerr.UnknownTopicOrPartition)
-	require.Empty(t, cluster.Client().Topics())
+	require.Empty(t, unexported.KnownTopics(cluster.Client()))
 }
 
 func TestTopicsAreAutoCreatedOnlyIfEnabled(t *testing.T) {
@@ -91,7 +92,7 @@ func TestTopicsAreAutoCreatedOnlyIfEnabled(t *testing.T) {
 	require.ErrorIs(t, strict.ProduceSync(contextWithTimeout(t, 10*time.Second), record("a")).FirstErr(), kerr.UnknownTopicOrPartition)
 	cl := newKafkaClient(t, startListener(t, cluster, kafka.Config{AutoCreate: true}).Addr(), kgo.AllowAutoTopicCreation())
 	require.NoError(t, cl.ProduceSync(contextWithTimeout(t, 10*time.Second), record("b")).FirstErr())
-	require.Equal(t, []string{"b"}, cluster.Client().Topics())
+	require.Equal(t, []string{"b"}, unexported.KnownTopics(cluster.Client()))
 }
 
 func TestCreateTopicsDistinguishesInvalidNameFromInvalidConfig(t *testing.T) {

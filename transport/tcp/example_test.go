@@ -23,7 +23,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	broker, err := samsa.Open(ctx, samsa.Config{ID: 1, Addr: addr, Voters: []samsa.Voter{{ID: 1, Addr: addr}}, Transport: brokerTransport})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, ID: 1, Addr: addr, Voters: []samsa.Voter{{ID: 1, Addr: addr}}, Transport: brokerTransport})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func TestListSaysThatItChecksNoDataExceptToScripts(t *testing.T) {
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	defer broker.Close()
 	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))
@@ -38,7 +38,7 @@ func TestListSaysThatItChecksNoDataExceptToScripts(t *testing.T) {
 }
 
 func TestProgramUsesItsOwnStoreAndSource(t *testing.T) {
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	defer broker.Close()
 	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))

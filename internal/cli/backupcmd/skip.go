@@ -26,10 +26,16 @@ func DefineSkipFlags(f cli.Flags) func(ctx context.Context, con *cli.Console, co
 			return err
 		}
 		return cluster.withClient(ctx, con, func(client *samsa.Client) error {
+			listCtx, cancel := context.WithTimeout(ctx, cluster.timeout)
+			defer cancel()
+			names, err := client.Topics(listCtx)
+			if err != nil {
+				return err
+			}
 			result := struct {
 				Topics []string
 				Gap    samsa.Offset
-			}{client.Topics(), gap}
+			}{names, gap}
 			if len(result.Topics) == 0 {
 				return errors.New("the cluster has no topics, so there is nothing to skip; check -dir or -addr")
 			}
@@ -38,7 +44,7 @@ func DefineSkipFlags(f cli.Flags) func(ctx context.Context, con *cli.Console, co
 				return err
 			}
 			m := &monitor{con: con}
-			err := m.watch(ctx, cluster.timeout, "repeat the command before the application starts", func(ctx context.Context) error { return backup.Skip(ctx, client, gap) })
+			err = m.watch(ctx, cluster.timeout, "repeat the command before the application starts", func(ctx context.Context) error { return backup.Skip(ctx, client, gap) })
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -17,7 +18,7 @@ import (
 func warnOfUnknownTopics(con *cli.Console, client *samsa.Client, cfg *backup.Config) {
 	filter := &unknownTopicFilter{Handler: cfg.Logger.Handler()}
 	for _, entry := range cfg.Topics {
-		if !slices.ContainsFunc(client.Topics(), func(name string) bool { return topics.Match(entry, name) }) {
+		if !slices.ContainsFunc(unexported.KnownTopics(client), func(name string) bool { return topics.Match(entry, name) }) {
 			con.Warn("-topics has %s, which matches no topic; samsa topic list shows the names", entry)
 			filter.warned.Store(entry, true)
 		}

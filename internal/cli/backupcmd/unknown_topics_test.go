@@ -15,7 +15,7 @@ import (
 
 func TestUnknownTopicIsReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		broker, err := samsa.Open(t.Context(), samsa.Config{})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 		require.NoError(t, err)
 		defer broker.Close()
 		var stderr strings.Builder

@@ -15,7 +15,7 @@ import (
 //	go test ./internal/cluster/table -run - -bench OpenTable
 func BenchmarkOpenTable(b *testing.B) {
 	keys, ctx := sample.Of(1_000_000), b.Context()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	require.NoError(b, err)
 	defer broker.Close()
 	client := broker.Client()

@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/transport"
@@ -153,7 +154,7 @@ func (f *fixture) deleteFromPartition(key string, p samsa.PartitionID) {
 
 // storedRecords returns all records in the topic.
 func (f *fixture) storedRecords() (all []samsa.Record) {
-	for _, p := range f.admin().Topic(prices.Name).Partitions() {
+	for _, p := range unexported.KnownPartitions(f.admin(), prices.Name) {
 		start, end, err := p.Bounds(f.ctx)
 		require.NoError(f, err)
 		for rec, err := range p.Range(f.ctx, start, end.Offset) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/service/backup"
@@ -80,7 +81,7 @@ func TestCleanupTombstoneNeverDeletesTheMovedValue(t *testing.T) {
 				table.requireContent(want)
 				event(f)
 				for key, old := range before { // a tombstone in the key's current partition is a deletion
-					if home, _ := samsa.XXHash64.Partition([]byte(key), len(f.admin().Topic(prices.Name).Partitions())); home == old {
+					if home, _ := samsa.XXHash64.Partition([]byte(key), len(unexported.KnownPartitions(f.admin(), prices.Name))); home == old {
 						f.put(key, 2)
 					}
 				}

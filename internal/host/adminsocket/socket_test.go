@@ -26,6 +26,7 @@ import (
 )
 
 func open(t *testing.T, cfg samsa.Config) *samsa.Broker {
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	b, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { b.Close() })

@@ -45,7 +45,7 @@ func withBroker(t *testing.T, legacy bool, test func(t *testing.T, b *testBroker
 	synctest.Test(t, func(t *testing.T) {
 		b := &testBroker{Transport: transport.NewNetwork(), t: t}
 		b.legacy.Store(legacy)
-		broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "broker", Transport: b})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "broker", Transport: b})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = broker.Close() })
 		require.NoError(t, broker.Ready(t.Context()))

@@ -15,7 +15,7 @@ func BenchmarkCommit(b *testing.B) {
 	for _, kind := range []string{"own", "dialed"} {
 		b.Run(kind, func(b *testing.B) {
 			ctx, network := b.Context(), transport.NewNetwork()
-			broker, err := samsa.Open(ctx, samsa.Config{ID: 1, Addr: "a", Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
+			broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, ID: 1, Addr: "a", Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
 			require.NoError(b, err)
 			defer broker.Close()
 			client := broker.Client()

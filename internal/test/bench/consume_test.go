@@ -25,7 +25,7 @@ import (
 func BenchmarkConsume(b *testing.B) {
 	for _, partitions := range []int{1, 100, 1000, 5000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {
-			broker, err := samsa.Open(b.Context(), samsa.Config{})
+			broker, err := samsa.Open(b.Context(), samsa.Config{InMemory: true})
 			require.NoError(b, err)
 			defer broker.Close()
 			client := broker.Client()
@@ -83,7 +83,7 @@ func BenchmarkFirst(b *testing.B) {
 			var m, after runtime.MemStats
 			bytes := uint64(0)
 			for b.Loop() {
-				broker, err := samsa.Open(b.Context(), samsa.Config{})
+				broker, err := samsa.Open(b.Context(), samsa.Config{InMemory: true})
 				require.NoError(b, err)
 				require.NoError(b, broker.Client().CreateTopic(b.Context(), samsa.TopicConfig{Name: "t", Partitions: partitions}))
 				producer, err := broker.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})

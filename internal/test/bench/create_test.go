@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/transport"
 )
@@ -58,7 +59,7 @@ const topicPrefix = "topic" // followed by a number
 
 // awaitLeaders returns when the leader of each partition of a topic has responded.
 func awaitLeaders(b *testing.B, client *samsa.Client, topic string) {
-	for _, p := range client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, topic) {
 		_, err := p.Info(b.Context())
 		require.NoError(b, err)
 	}

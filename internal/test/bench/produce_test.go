@@ -134,6 +134,7 @@ func (env *benchEnv) client(disk bool) *samsa.Client {
 		if disk {
 			cfg.Dir = filepath.Join(env.TempDir(), v.Addr)
 		}
+		cfg.InMemory = cfg.Dir == ""
 		broker, err := samsa.Open(env.Context(), cfg)
 		require.NoError(env, err)
 		env.Cleanup(func() { _ = broker.Close() })

@@ -79,6 +79,7 @@ func BenchmarkLeaders(b *testing.B) {
 }
 
 func mustOpen(b *testing.B, cfg samsa.Config) *samsa.Broker {
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(b.Context(), cfg)
 	require.NoError(b, err)
 	return broker

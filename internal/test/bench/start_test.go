@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
@@ -18,7 +19,7 @@ func openThreeBrokers(ctx context.Context, b testing.TB) (*transport.Network, []
 	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 	var brokers []*samsa.Broker
 	for _, v := range voters {
-		broker, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters})
 		require.NoError(b, err)
 		brokers = append(brokers, broker)
 	}
@@ -102,7 +103,7 @@ func measureFailover(b *testing.B, controller bool) time.Duration {
 	}
 	require.NoError(b, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 3, Replicas: 3}))
 	victim := samsa.PartitionInfo{ID: -1}
-	for _, p := range client.Topic("t").Partitions() {
+	for _, p := range unexported.KnownPartitions(client, "t") {
 		info, err := p.Info(ctx)
 		require.NoError(b, err)
 		if (info.Leader == client.Cluster().Controller) == controller {

@@ -67,7 +67,7 @@ func openTenantCluster(b *testing.B) *tenantCluster {
 	voters := []samsa.Voter{{ID: 1, Addr: "broker1"}, {ID: 2, Addr: "broker2"}, {ID: 3, Addr: "broker3"}}
 	var brokers []*samsa.Broker
 	for _, v := range voters {
-		cfg := samsa.Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters, Logger: logger}
+		cfg := samsa.Config{InMemory: true, ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters, Logger: logger}
 		broker, err := samsa.Open(b.Context(), cfg)
 		require.NoError(b, err)
 		brokers = append(brokers, broker)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // These benchmarks use three brokers on disk, a topic with three partitions, and default settings. Each
@@ -16,7 +17,7 @@ import (
 // transactionBench creates a topic, and returns a producer, a transactor and n records that cycle
 // through the partitions.
 func transactionBench(b *testing.B, client *samsa.Client, n, size int) (*samsa.Producer, *samsa.Transactor, []samsa.Record) {
-	topic := fmt.Sprint("t", len(client.Topics()))
+	topic := fmt.Sprint("t", len(unexported.KnownTopics(client)))
 	require.NoError(b, client.CreateTopic(b.Context(), samsa.TopicConfig{Name: topic, Partitions: 3}))
 	cfg := samsa.ProducerConfig{Partitioner: samsa.Manual}
 	producer, err := client.NewProducer(cfg)

@@ -132,7 +132,7 @@ func prepareReturn(sh *shop) func() {
 // Every partition gains a third replica.
 func prepareReassignment(sh *shop) func() {
 	createBulkTopic(sh, samsa.TopicConfig{Replicas: 2})
-	partitions := sh.client.Topic(bulkTopic).Partitions()
+	partitions := unexported.KnownPartitions(sh.client, bulkTopic)
 	reassign := func(replicas ...samsa.BrokerID) {
 		for _, p := range partitions {
 			require.NoError(sh, sh.client.Reassign(sh.Context(), bulkTopic, p.ID(), replicas))
@@ -213,7 +213,7 @@ func prepareIndexRebuild(sh *shop) func() {
 	sh.delayBulkCalls(logtest.Read, "", 20*time.Millisecond)
 	router := unexported.Router(sh.client)
 	return func() {
-		for _, p := range sh.client.Topic(bulkTopic).Partitions() {
+		for _, p := range unexported.KnownPartitions(sh.client, bulkTopic) {
 			id, err := router.ResolvePartition(sh.Context(), bulkTopic, p.ID())
 			require.NoError(sh, err)
 			query := cluster.KeyQuery{MinOffset: cluster.HighWatermark, Keys: [][]byte{[]byte("0")}}

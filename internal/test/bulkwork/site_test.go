@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/service"
@@ -162,7 +163,7 @@ func (s *site) newClicks(keys int) []samsa.Record {
 }
 
 func (s *site) countRecords(topic string) (n int) {
-	for _, p := range s.client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(s.client, topic) {
 		for _, err := range p.Range(context.Background(), 0, -1) {
 			require.NoError(s, err)
 			n++

@@ -18,6 +18,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/testhook"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/transport"
@@ -226,7 +227,7 @@ func (s *site) sendToEachTopic(ctx context.Context, senders *sync.WaitGroup) {
 
 // values returns the values of a topic's records.
 func (s *site) values(ctx context.Context, topic string) (values []string) {
-	for _, p := range s.client().Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(s.client(), topic) {
 		info, err := p.Info(ctx)
 		require.NoError(s.t, err)
 		require.Equal(s.t, s.starts[topic], info.Start, "start of %s/%d", topic, p.ID())

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/diskfull"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
 )
@@ -84,7 +85,7 @@ func (s *site) fill(topic string, segments int) {
 // timeOfSends sends a small record to each partition of a topic.
 func (s *site) timeOfSends(topic string) time.Duration {
 	began := time.Now()
-	for _, p := range s.Client().Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(s.Client(), topic) {
 		_, err := s.producer.Send(s.Context(), samsa.Record{Topic: topic, Partition: p.ID()})
 		require.NoError(s, err)
 	}

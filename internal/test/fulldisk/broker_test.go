@@ -140,11 +140,11 @@ func TestCompactedTopicStaysWithinDiskLimit(t *testing.T) {
 }
 
 func TestOpenRejectsTinyDiskLimit(t *testing.T) {
-	_, err := samsa.Open(t.Context(), samsa.Config{DiskLimit: 1 << 20})
+	_, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, DiskLimit: 1 << 20})
 	require.ErrorContains(t, err, "DiskLimit is 1048576")
 }
 
 func TestOpenRejectsDiskLimitInMemory(t *testing.T) {
-	_, err := samsa.Open(t.Context(), samsa.Config{DiskLimit: 16 << 20})
+	_, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, DiskLimit: 16 << 20})
 	require.ErrorContains(t, err, "set Dir, or use MemoryLimit")
 }

@@ -101,8 +101,12 @@ func (r *run) checkOutput(rec samsa.Record) error {
 }
 
 func (r *run) readAll(topic string, visit func(samsa.Record) error) error {
-	for _, p := range r.admin.Topic(topic).Partitions() {
-		for rec, err := range p.Range(r.ctx, 0, -1) {
+	info, err := r.admin.Topic(topic).Info(r.ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range info.Partitions {
+		for rec, err := range r.admin.Topic(topic).Partition(p.ID).Range(r.ctx, 0, -1) {
 			if err != nil {
 				return err
 			}

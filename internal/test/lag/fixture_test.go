@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
 )
@@ -38,7 +39,7 @@ func (f *fixture) create(topic string, partitions int) {
 // fill sends one record to each partition of a topic.
 func (f *fixture) fill(topic string) {
 	var records []samsa.Record
-	for _, p := range f.client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(f.client, topic) {
 		records = append(records, samsa.Record{Topic: topic, Partition: p.ID(), Key: []byte("k"), Value: []byte("1")})
 	}
 	_, err := f.producer.SendAll(f.Context(), records)

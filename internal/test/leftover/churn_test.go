@@ -23,7 +23,7 @@ var churnDays = flag.Int("days", 14, "length of the test with a new tenant and a
 type footprint struct{ topics, files, series, groups, commits int }
 
 func (s *service) footprint() footprint {
-	f := footprint{topics: len(s.Topics()), groups: len(s.groups())}
+	f := footprint{topics: len(unexported.KnownTopics(s.Client)), groups: len(s.groups())}
 	names, err := s.cfg.FS.ReadDir(s.cfg.Dir)
 	require.NoError(s.t, err)
 	all := len(names)

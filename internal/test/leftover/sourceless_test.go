@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -25,7 +26,7 @@ func TestGroupsWithoutSourcesLeaveNothingBehind(t *testing.T) {
 				require.NoError(t, s.DeleteTopic(t.Context(), tenant))
 			}
 			time.Sleep(65 * time.Minute)
-			require.Equal(t, []string{"mail.again", "mail.dead", "orders"}, s.Topics())
+			require.Equal(t, []string{"mail.again", "mail.dead", "orders"}, unexported.KnownTopics(s.Client))
 			require.Empty(t, s.problems())
 			time.Sleep(7 * day)
 			return s.footprint()
@@ -42,16 +43,16 @@ func TestGroupWithoutSourcesKeepsTopicsForMembersAndDeadLetters(t *testing.T) {
 			time.Sleep(time.Minute)
 			require.NoError(t, s.DeleteTopic(t.Context(), "tenant.1"))
 			time.Sleep(9 * day)
-			require.Len(t, s.Topics(), 2)
+			require.Len(t, unexported.KnownTopics(s.Client), 2)
 			stop()
 			time.Sleep(65 * time.Minute)
 			if value == "bad" {
-				require.Len(t, s.Topics(), 2)
+				require.Len(t, unexported.KnownTopics(s.Client), 2)
 				require.Contains(t, fmt.Sprint(s.problems()), "(mail.dead)")
 				require.NoError(t, handle.Drop(t.Context(), s.Client, "mail", s.letters("mail")...))
 				time.Sleep(2 * day)
 			}
-			require.Empty(t, s.Topics())
+			require.Empty(t, unexported.KnownTopics(s.Client))
 		})
 	}
 }
@@ -76,7 +77,7 @@ func TestStartLatestHandlersSkipNothingAfterTheirSourcesAreDeleted(t *testing.T)
 			require.Equal(t, []string{"mail"}, s.groups())
 			s.deleteGroup("mail")
 			time.Sleep(65 * time.Minute)
-			require.Empty(t, s.Topics())
+			require.Empty(t, unexported.KnownTopics(s.Client))
 		})
 	}
 }
@@ -89,7 +90,7 @@ func TestRemoverFindsGroupsWithoutSourcesOnOtherBrokers(t *testing.T) {
 		}
 		require.NoError(t, s.DeleteTopic(t.Context(), "orders"))
 		time.Sleep(8 * day)
-		require.Empty(t, s.Topics())
+		require.Empty(t, unexported.KnownTopics(s.Client))
 		require.Empty(t, s.groups())
 	})
 }

@@ -29,15 +29,15 @@ func TestRemoverDeletesTopicsOfDeletedSourceAndGroupAfterGrace(t *testing.T) {
 		time.Sleep(30 * day)
 		require.NoError(t, s.DeleteTopic(t.Context(), "orders"))
 		time.Sleep(59 * time.Minute)
-		require.Equal(t, []string{"mail.again", "mail.dead", waitTopic, "refunds"}, s.Topics())
+		require.Equal(t, []string{"mail.again", "mail.dead", waitTopic, "refunds"}, unexported.KnownTopics(s.Client))
 		require.Empty(t, s.problems())
 		time.Sleep(5 * time.Minute)
-		require.Equal(t, []string{"mail.again", "mail.dead", "refunds"}, s.Topics())
+		require.Equal(t, []string{"mail.again", "mail.dead", "refunds"}, unexported.KnownTopics(s.Client))
 
 		time.Sleep(3 * day)
 		s.deleteGroup("mail")
 		time.Sleep(65 * time.Minute)
-		require.Equal(t, []string{"refunds"}, s.Topics())
+		require.Equal(t, []string{"refunds"}, unexported.KnownTopics(s.Client))
 	})
 }
 
@@ -48,9 +48,9 @@ func TestRemoverAddsUpShortRuns(t *testing.T) {
 		for run := range 10 {
 			s.restartAfter(day)
 			time.Sleep(10*time.Minute + time.Second)
-			require.True(t, run > 5 || len(s.Topics()) == 4, "run %d", run)
+			require.True(t, run > 5 || len(unexported.KnownTopics(s.Client)) == 4, "run %d", run)
 		}
-		require.Equal(t, []string{"orders"}, s.Topics())
+		require.Equal(t, []string{"orders"}, unexported.KnownTopics(s.Client))
 	})
 }
 
@@ -62,19 +62,19 @@ func TestRemoverKeepsJobsAndDeadLetters(t *testing.T) {
 			s.useGroup("mail", "orders")
 			s.deleteGroup("mail")
 			time.Sleep(3 * day)
-			require.Len(t, s.Topics(), 4)
+			require.Len(t, unexported.KnownTopics(s.Client), 4)
 			problems := s.problems()
 			require.Len(t, problems, 1)
 			require.Equal(t, health.LeftoverTopics, problems[0].Kind)
 			require.Contains(t, problems[0].Message, "(mail.dead, "+waitTopic+")")
 
-			do, want := handle.SendBack, s.Topics()
+			do, want := handle.SendBack, unexported.KnownTopics(s.Client)
 			if finish == "drop" {
 				do, want = handle.Drop, []string{waitTopic, "orders"}
 			}
 			require.NoError(t, do(t.Context(), s.Client, "mail", s.letters("mail")...))
 			time.Sleep(2 * day)
-			require.Equal(t, want, s.Topics())
+			require.Equal(t, want, unexported.KnownTopics(s.Client))
 		})
 	}
 }
@@ -89,7 +89,7 @@ func TestRemoverKeepsAnApplicationsTopicsWithTheSameSettings(t *testing.T) {
 			require.NoError(t, s.CreateTopic(t.Context(), info.Config))
 		}
 		time.Sleep(3 * day)
-		require.Len(t, s.Topics(), 7)
+		require.Len(t, unexported.KnownTopics(s.Client), 7)
 		require.Contains(t, s.problems()[0].Message, "3 topics that an earlier release or an application has created")
 	})
 }
@@ -106,11 +106,11 @@ func TestRemoverWaitsForAnOpenTransaction(t *testing.T) {
 			require.NoError(t, tx.Send(samsa.Record{Topic: waitTopic, Key: []byte("k"), Value: []byte("v")}))
 			require.NoError(t, tx.Flush())
 			time.Sleep(6 * time.Minute)
-			require.Equal(t, []string{waitTopic, "orders"}, s.Topics())
+			require.Equal(t, []string{waitTopic, "orders"}, unexported.KnownTopics(s.Client))
 			return abort
 		}), abort)
 		time.Sleep(2 * day)
-		require.Equal(t, []string{"orders"}, s.Topics())
+		require.Equal(t, []string{"orders"}, unexported.KnownTopics(s.Client))
 	})
 }
 
@@ -123,12 +123,12 @@ func TestNothingIsRemovedDuringARestore(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, router.CommitRestored(t.Context(), "audit", "m", []offsets.PartitionCommit{{ID: partition.ID{Topic: id}}}))
 		time.Sleep(3 * time.Hour)
-		require.Subset(t, s.Topics(), []string{"mail.again", "mail.dead", waitTopic})
+		require.Subset(t, unexported.KnownTopics(s.Client), []string{"mail.again", "mail.dead", waitTopic})
 		require.NoError(t, router.FinishRestore(t.Context(), "m"))
 		time.Sleep(50 * time.Minute)
 		require.Equal(t, []string{"audit"}, s.groups(), "its consumers could not work during the restore")
 		time.Sleep(time.Hour)
-		require.Equal(t, []string{"orders", "restored"}, s.Topics())
+		require.Equal(t, []string{"orders", "restored"}, unexported.KnownTopics(s.Client))
 		require.Empty(t, s.groups())
 	})
 }
@@ -138,7 +138,7 @@ func TestRemoverObeysDisableSelfHealing(t *testing.T) {
 		s.useGroup("mail", "orders")
 		s.deleteGroup("mail")
 		time.Sleep(3 * day)
-		require.Len(t, s.Topics(), 4)
+		require.Len(t, unexported.KnownTopics(s.Client), 4)
 	})
 }
 
@@ -148,7 +148,7 @@ func TestRemoverFindsGroupsThatOtherBrokersHaveDeleted(t *testing.T) {
 		for i := range 3 {
 			s.useGroup(fmt.Sprint("mail-", i), "orders")
 			time.Sleep(2*day + 2*time.Hour)
-			require.Equal(t, []string{"orders"}, s.Topics())
+			require.Equal(t, []string{"orders"}, unexported.KnownTopics(s.Client))
 		}
 	})
 }
@@ -178,7 +178,7 @@ func TestHandlerThatStartsDuringRemovalLosesNothing(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			c.Heal()
 			time.Sleep(2 * time.Hour)
-			require.Equal(t, []string{"mail.again", "mail.dead", waitTopic, "orders"}, s.Topics(), "start at %v", start)
+			require.Equal(t, []string{"mail.again", "mail.dead", waitTopic, "orders"}, unexported.KnownTopics(s.Client), "start at %v", start)
 			require.Len(t, s.letters("mail"), 2, "start at %v", start)
 			after, _ := view.Topic("mail.dead")
 			recreated[after.ID != before.ID] = true

@@ -181,6 +181,12 @@ var calls = []call{
 	{"Client.AbortTransaction", leader, on(client, func(ctx context.Context, c *samsa.Client) error {
 		return c.AbortTransaction(ctx, "billing")
 	})},
+	{"Client.Topics", controller, on(client, func(ctx context.Context, c *samsa.Client) error {
+		return errorOf(c.Topics(ctx))
+	})},
+	{"Topic.Partitions", controller, on(client, func(ctx context.Context, c *samsa.Client) error {
+		return errorOf(c.Topic("events").Partitions(ctx))
+	})},
 	{"Topic.Info", link, on(client, func(ctx context.Context, c *samsa.Client) error {
 		return errorOf(c.Topic("events").Info(ctx))
 	})},

@@ -23,7 +23,7 @@ func TestDeleteOnTheClusterCoversTopicsButNotRecords(t *testing.T) {
 			require.NoError(t, f.alice.DeleteTopic(f.ctx, name))
 			require.ErrorIs(t, f.alice.DeleteTopic(f.ctx, name), samsa.ErrUnknownTopic)
 		}
-		require.Empty(t, f.root.Topics())
+		require.Empty(t, unexported.KnownTopics(f.root))
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest"
 )
@@ -25,11 +26,11 @@ func TestEnforcementSurvivesFailoverAndRestarts(t *testing.T) {
 			// A change of the leader can cancel an attempt, whose outcome is then unknown although its retry is denied.
 			require.ErrorIs(t, f.send(f.dial("alice"), "rides", "v"), samsa.ErrDenied)
 			require.ErrorIs(t, send(), samsa.ErrDenied)
-			require.Empty(t, f.alice.Topics())
+			require.Empty(t, unexported.KnownTopics(f.alice))
 			time.Sleep(5 * time.Second)
 			f.requireDenied(f.send(f.dial("alice"), "rides", "v"), write)
 			f.requireDenied(send(), write)
-			require.Empty(t, f.alice.Topics())
+			require.Empty(t, unexported.KnownTopics(f.alice))
 		}
 		for _, id := range f.Brokers() {
 			f.grant(write)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
 )
@@ -21,11 +22,11 @@ func TestListingsHideTopicsAndGroups(t *testing.T) {
 		member := f.consumer(f.root, samsa.ConsumerConfig{Group: "mail", Topics: []string{"rides", "wages"}})
 		require.ErrorIs(t, f.pollError(member), context.DeadlineExceeded)
 		require.NoError(t, f.WaitAssigned(f.ctx, "mail", 1))
-		require.Empty(t, f.alice.Topics())
+		require.Empty(t, unexported.KnownTopics(f.alice))
 		f.grant(onTopic(samsa.ACLRead, "rides"), onTopic(samsa.ACLRead, "wages"), onGroup(samsa.ACLDelete, "mail"))
-		require.Equal(t, []string{"rides", "wages"}, f.alice.Topics())
+		require.Equal(t, []string{"rides", "wages"}, unexported.KnownTopics(f.alice))
 		f.revoke(onTopic(samsa.ACLRead, "wages"))
-		require.Equal(t, []string{"rides"}, f.alice.Topics())
+		require.Equal(t, []string{"rides"}, unexported.KnownTopics(f.alice))
 
 		groups, err := f.alice.Groups(f.ctx)
 		require.NoError(t, err)

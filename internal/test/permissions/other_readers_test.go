@@ -211,7 +211,7 @@ func (w transportWithoutOtherReaders) Join(addr transport.Addr, handler transpor
 func TestOtherReadersOnAnEarlierReleaseNeedAllGroupsToBeVisible(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, network := t.Context(), transport.NewNetwork()
-		b, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: transportWithoutOtherReaders{network}, RequireACLs: true})
+		b, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: transportWithoutOtherReaders{network}, RequireACLs: true})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = b.Close() })
 		admin, client := b.Client(), dialAnonymously(t, network)

@@ -21,6 +21,7 @@ import (
 func openRequiring(t *testing.T, cfg samsa.Config) (*samsa.Broker, *transport.Network) {
 	network := transport.NewNetwork()
 	cfg.Addr, cfg.Transport, cfg.RequireACLs = "a", network, true
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	b, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = b.Close() })
@@ -112,7 +113,7 @@ func TestRestoreBringsItsACLsToABrokerThatRequiresThem(t *testing.T) {
 		report, err := backup.Restore(f.ctx, b.Client(), store, backup.RestoreConfig{})
 		require.NoError(t, err)
 		require.True(t, report.ACLs)
-		require.Equal(t, []string{"rides"}, dialAnonymously(t, network).Topics())
+		require.Equal(t, []string{"rides"}, unexported.KnownTopics(dialAnonymously(t, network)))
 	})
 }
 

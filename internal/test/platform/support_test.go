@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // tempDir replaces t.TempDir, whose os.RemoveAll fails under Wine 8.
@@ -37,6 +38,7 @@ func pathsBelow(dir string) (paths []string) {
 
 func openBroker(t *testing.T, cfg samsa.Config) *samsa.Broker {
 	t.Helper()
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { broker.Close() })
@@ -58,7 +60,7 @@ func values(t *testing.T, client *samsa.Client, topic string) (all []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
-	for _, p := range client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, topic) {
 		info, err := p.Info(ctx)
 		require.NoError(t, err)
 		for rec, err := range p.Range(ctx, info.Start, info.HighWatermark) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/stretchr/testify/require"
 )
@@ -87,7 +88,7 @@ func (g *mixedGroup) alternate(p releaseBinaries, perKey int) {
 		g.awaitCommits("jobs in the wait topic", func(c window.Commit) bool { return c.Checkpoint != nil && c.Checkpoint.Waiting > perKey })
 		stop()
 	}
-	require.Contains(g, g.client.Topics(), topics.WaitTopic(g.name, g.name))
+	require.Contains(g, unexported.KnownTopics(g.client), topics.WaitTopic(g.name, g.name))
 
 	stopNew, stopOld := g.startWorker(p.new), g.startWorker(p.old)
 	g.await("a partition for each release", func() bool {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 )
@@ -275,7 +276,7 @@ func (p releaseBinaries) testMixedClusterReplication(t *testing.T) {
 	for id := 1; id <= 2; id++ { // Brokers of both releases must have every acknowledged record.
 		c.transferAllLeaders(id)
 		var stored int64
-		for _, part := range c.client.Topic("t").Partitions() {
+		for _, part := range unexported.KnownPartitions(c.client, "t") {
 			for _, err := range part.Range(c.ctx, 0, -1) {
 				require.NoError(t, err)
 				stored++
@@ -291,8 +292,8 @@ func (p releaseBinaries) testMixedClusterReplication(t *testing.T) {
 // transferAllLeaders makes a broker the leader of every partition, and therefore the coordinator of
 // every group.
 func (c *mixedReleaseCluster) transferAllLeaders(id int) {
-	for _, topic := range append(c.client.Topics(), "__consumer_offsets") {
-		for _, p := range c.client.Topic(topic).Partitions() {
+	for _, topic := range append(unexported.KnownTopics(c.client), "__consumer_offsets") {
+		for _, p := range unexported.KnownPartitions(c.client, topic) {
 			c.await(fmt.Sprintf("broker %d to lead %s/%d", id, topic, p.ID()), func() bool {
 				return c.client.TransferLeader(c.ctx, topic, p.ID(), samsa.BrokerID(id)) == nil // fails until the broker has caught up
 			})
@@ -316,7 +317,7 @@ func (c *mixedReleaseCluster) requireNewSettingsRejected(wantErr string) {
 		cfg.Name = "table"
 		require.ErrorContains(c, c.client.AlterTopic(c.ctx, cfg), wantErr)
 	}
-	require.NotContains(c, c.client.Topics(), "refused")
+	require.NotContains(c, unexported.KnownTopics(c.client), "refused")
 }
 
 // requireStartFails checks that program exits on its own when started as the given broker, with an

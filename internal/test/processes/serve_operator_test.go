@@ -20,6 +20,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -226,7 +227,7 @@ func (w *workload) ackedCounts() [maxSenders]int {
 // sender. They must be in order, without gaps or duplicates.
 func (o *operator) storedCounts(client *samsa.Client) (counts [maxSenders]int) {
 	o.Helper()
-	for _, p := range client.Topic("t").Partitions() {
+	for _, p := range unexported.KnownPartitions(client, "t") {
 		var info samsa.PartitionInfo
 		o.await("the end of a partition", func() bool {
 			var err error

@@ -85,7 +85,7 @@ type totalsService struct {
 
 func startTotalsService(t *testing.T, program string) *totalsService {
 	s := &totalsService{mixedReleaseCluster: startMixedReleaseCluster(t, 3, []string{program, program, program}), started: time.Now()}
-	s.await("the topic of payments", func() bool { return slices.Contains(s.client.Topics(), "payments") })
+	s.await("the topic of payments", func() bool { return slices.Contains(unexported.KnownTopics(s.client), "payments") })
 	var err error
 	s.producer, err = s.client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/testhook"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
@@ -173,7 +174,7 @@ func (h *host) requireAckedReadable() {
 	defer cancel()
 	stored := make(map[position]string)
 	starts := make(map[samsa.PartitionID]samsa.Offset)
-	for _, p := range h.client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(h.client, topic) {
 		info, err := p.Info(ctx)
 		require.NoError(h.t, err)
 		starts[p.ID()] = info.Start

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
@@ -169,7 +170,7 @@ func TestSendsResumeOnceFailedLateWritesFit(t *testing.T) {
 		h.beforeWrite.Store(nil)
 		h.disk.Limit(diskBytes)
 		time.Sleep(time.Minute)
-		for _, p := range h.client.Topic(topic).Partitions() {
+		for _, p := range unexported.KnownPartitions(h.client, topic) {
 			info, err := p.Info(t.Context())
 			require.NoError(t, err)
 			require.Equal(t, info.End, info.HighWatermark, "the flush is repeated")

@@ -44,7 +44,7 @@ func TestAuthorizeChecksEveryOperation(t *testing.T) {
 	ctx := testContext(t)
 	var rules allowList
 	network := transport.NewNetwork()
-	broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Authorize: rules.authorize})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network, Authorize: rules.authorize})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	own := broker.Client()
@@ -133,7 +133,7 @@ func consumeOne(ctx context.Context, client *samsa.Client, cfg samsa.ConsumerCon
 func TestGroupAdminCallsRequirePermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, network, allowed := t.Context(), transport.NewNetwork(), samsa.OpDescribe
-		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Authorize: func(r samsa.Request) error {
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network, Authorize: func(r samsa.Request) error {
 			if r.Operation != allowed {
 				return errors.New("not on the list")
 			}
@@ -165,7 +165,7 @@ func TestRevokedPermissionAppliesToFetchSession(t *testing.T) {
 		defer cancel()
 		var rules allowList
 		network := transport.NewNetwork()
-		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Authorize: rules.authorize})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network, Authorize: rules.authorize})
 		require.NoError(t, err)
 		own := broker.Client()
 		require.NoError(t, own.CreateTopic(ctx, samsa.TopicConfig{Name: "wages", Partitions: partitions}))

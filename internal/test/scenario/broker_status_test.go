@@ -135,7 +135,7 @@ func (w withoutBrokerStatus) Join(addr transport.Addr, h transport.Handler) (tra
 func TestBrokerStatusOfEarlierReleaseIsUnsupported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: withoutBrokerStatus{network}})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "a", Transport: withoutBrokerStatus{network}})
 		require.NoError(t, err)
 		defer broker.Close()
 		require.NoError(t, broker.Ready(t.Context()))

@@ -20,7 +20,7 @@ import (
 
 func TestOpenAndDialReportEveryConfigError(t *testing.T) {
 	_, err := samsa.Open(t.Context(), samsa.Config{
-		ID: -1, Addr: "a", SessionTimeout: -time.Second, Voters: []samsa.Voter{{ID: 2, Addr: "b"}, {ID: 2, Addr: "c"}},
+		InMemory: true, ID: -1, Addr: "a", SessionTimeout: -time.Second, Voters: []samsa.Voter{{ID: 2, Addr: "b"}, {ID: 2, Addr: "c"}},
 	})
 	for _, part := range []string{"ID is -1", "Addr", "Transport", "SessionTimeout", "broker 2", "an address of its own"} {
 		require.ErrorContains(t, err, part)
@@ -28,6 +28,9 @@ func TestOpenAndDialReportEveryConfigError(t *testing.T) {
 	for wantText, cfg := range map[string]samsa.Config{
 		"SessionTimeout is 3ns":  {SessionTimeout: 3}, // the caller meant seconds
 		"ElectionTimeout is 1ns": {ElectionTimeout: 1},
+		"Dir is empty":           {},
+		"InMemory is set":        {InMemory: true, Dir: t.TempDir()},
+		"with Dir or FS":         {InMemory: true, FS: log.NewMemFS()},
 		"Rack has 257 bytes":     {Rack: strings.Repeat("r", 257)},
 		`broker 2 at "b"; give`:  {ID: 3, Addr: "c", Transport: transport.NewNetwork(), Voters: []samsa.Voter{{ID: 1, Addr: "b"}, {ID: 2, Addr: "b"}}},
 	} {
@@ -41,7 +44,7 @@ func TestOpenAndDialReportEveryConfigError(t *testing.T) {
 func TestBrokerAndClientCloseAreIdempotent(t *testing.T) {
 	ctx := testContext(t)
 	network := transport.NewNetwork()
-	broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
 	require.NoError(t, err)
 	require.NoError(t, broker.Ready(ctx))
 	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
@@ -90,7 +93,7 @@ func TestConstructorsCopyTheCallersSlices(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		voters := []samsa.Voter{{ID: 1, Addr: "one"}}
-		broker, err := samsa.Open(ctx, samsa.Config{Addr: "one", Transport: transport.NewNetwork(), Voters: voters})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "one", Transport: transport.NewNetwork(), Voters: voters})
 		require.NoError(t, err)
 		defer broker.Close()
 		voters[0].Addr = "reused"
@@ -150,7 +153,7 @@ func TestOpenLocksDataDirectory(t *testing.T) {
 func TestFailedOpenReleasesDirectoryLock(t *testing.T) {
 	ctx, dir := testContext(t), tempDirOnDisk(t)
 	network := transport.NewNetwork()
-	taken, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network})
+	taken, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network})
 	require.NoError(t, err)
 	_, err = samsa.Open(ctx, samsa.Config{Dir: dir, Addr: "a", Transport: network})
 	require.ErrorContains(t, err, "open broker 1")

@@ -112,7 +112,7 @@ func TestClusterInfoOnNonVoterReportsOfflinePartitions(t *testing.T) {
 		ctx := t.Context()
 		network := transport.NewNetwork()
 		open := func(id samsa.BrokerID, addr string) *samsa.Broker {
-			b, err := samsa.Open(ctx, samsa.Config{ID: id, Addr: addr, Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
+			b, err := samsa.Open(ctx, samsa.Config{InMemory: true, ID: id, Addr: addr, Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
 			require.NoError(t, err)
 			require.NoError(t, b.Ready(ctx))
 			return b

@@ -105,7 +105,7 @@ func withUnreliableBroker(t *testing.T, cfg samsa.TopicConfig, run func(context.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		link := &unreliableBroker{Transport: transport.NewNetwork()}
-		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: link})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: link})
 		require.NoError(t, err)
 		defer broker.Close()
 		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: link.Transport})

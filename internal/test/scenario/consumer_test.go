@@ -149,7 +149,7 @@ func TestCommitAcceptsOnlyDeliveredRecords(t *testing.T) {
 // it.
 func TestCommitMetadataIsVisibleToNextMember(t *testing.T) {
 	ctx := t.Context()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
 	client := broker.Client()
@@ -275,7 +275,7 @@ func requireAllReadAPIsReturn(t *testing.T, client *samsa.Client, want []samsa.O
 func TestReadersSkipRecordsBelowLogStartInsideBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged bytes.Buffer
-		broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
 		require.NoError(t, err)
 		defer broker.Close()
 		client := broker.Client()
@@ -291,7 +291,7 @@ func TestReadersSkipRecordsBelowLogStartInsideBatch(t *testing.T) {
 
 func TestConsumersSkipCompactedOffsetsAtLogEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		broker, err := samsa.Open(t.Context(), samsa.Config{})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 		require.NoError(t, err)
 		defer broker.Close()
 		client := broker.Client()

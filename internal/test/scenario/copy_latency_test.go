@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 const (
@@ -34,7 +35,7 @@ func withBacklogBehind(t *testing.T, link copyLink, batchBytes int, run func(t *
 		require.NoError(t, s.client.CreateTopic(t.Context(), samsa.TopicConfig{Name: backlogTopic, Partitions: 4, Replicas: 2}))
 		s.assignBacklog(1, 2)
 		require.NoError(t, s.client.TransferLeader(t.Context(), ordersTopic, 0, 1))
-		for _, p := range s.client.Topic(backlogTopic).Partitions() {
+		for _, p := range unexported.KnownPartitions(s.client, backlogTopic) {
 			require.NoError(t, s.client.TransferLeader(t.Context(), backlogTopic, p.ID(), 1))
 		}
 		producer := ordersProducer(t, s.client, samsa.ProducerConfig{})
@@ -54,7 +55,7 @@ func (s *statefulSet) assignBacklog(replicas ...samsa.BrokerID) time.Duration {
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
 	began := time.Now()
-	partitions := s.client.Topic(backlogTopic).Partitions()
+	partitions := unexported.KnownPartitions(s.client, backlogTopic)
 	for _, p := range partitions {
 		require.NoError(s.t, s.client.Reassign(ctx, backlogTopic, p.ID(), replicas))
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/transport"
@@ -47,7 +48,7 @@ func withLinkCluster(t *testing.T, brokers samsa.BrokerID, partitions int, run f
 		c := &linkCluster{t: t, network: transport.NewNetwork(), brokers: make(map[samsa.BrokerID]*samsa.Broker)}
 		voters := []samsa.Voter{{ID: 1, Addr: "b1"}, {ID: 2, Addr: "b2"}, {ID: 3, Addr: "b3"}}
 		for id := samsa.BrokerID(1); id <= brokers; id++ {
-			cfg := samsa.Config{ID: id, Addr: string(readClusterAddr(id)), Transport: c, Voters: voters, Logger: slog.New(slog.DiscardHandler)}
+			cfg := samsa.Config{InMemory: true, ID: id, Addr: string(readClusterAddr(id)), Transport: c, Voters: voters, Logger: slog.New(slog.DiscardHandler)}
 			b, err := samsa.Open(t.Context(), cfg)
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = b.Close() })
@@ -196,7 +197,7 @@ func (l *sendLoad) record(took time.Duration, acked bool) {
 }
 
 func (c *linkCluster) storedRecords() (n int) {
-	for _, p := range c.client.Topic(ordersTopic).Partitions() {
+	for _, p := range unexported.KnownPartitions(c.client, ordersTopic) {
 		info, err := p.Info(c.t.Context())
 		require.NoError(c.t, err)
 		n += int(info.End)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport"
@@ -140,7 +141,7 @@ func checkInvalidCalls(t *testing.T) {
 			require.ErrorIs(t, err, r.wantErr, "%s", r.wantText)
 		}
 	}
-	require.Equal(t, []string{"t"}, client.Topics())
+	require.Equal(t, []string{"t"}, unexported.KnownTopics(client))
 }
 
 func TestConsumerRejectsInvalidOperations(t *testing.T) {
@@ -174,7 +175,7 @@ func TestConsumerRejectsInvalidOperations(t *testing.T) {
 func TestClosedClientAndCancelledContextHaveNoEffect(t *testing.T) {
 	ctx := testContext(t)
 	network := transport.NewNetwork()
-	broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	require.NoError(t, broker.Ready(ctx))
@@ -214,7 +215,7 @@ func TestClosedClientAndCancelledContextHaveNoEffect(t *testing.T) {
 	require.False(t, info.Config.Compact)
 	require.Len(t, info.Partitions, 1)
 	require.Zero(t, info.Partitions[0].Start)
-	require.Equal(t, []string{"t"}, dialed.Topics())
+	require.Equal(t, []string{"t"}, unexported.KnownTopics(dialed))
 }
 
 func TestZeroValueBatchErrorHasMessage(t *testing.T) {
@@ -241,7 +242,7 @@ func TestInvalidNamesFailWithoutACluster(t *testing.T) {
 				client.DeleteTopic(ctx, name), client.AddPartitions(ctx, name, 2), client.TransferLeader(ctx, name, 0, 1),
 				client.Reassign(ctx, name, 0, []samsa.BrokerID{1}), client.CancelReassign(ctx, name, 0), errOnly(client.ElectUnclean(ctx, name, 0, 1)),
 				errOnly(client.Topic(name).Info(ctx)), errOnly(part.Info(ctx)), errOnly(part.OffsetAt(ctx, began)), errOnly(part.DeleteBefore(ctx, 0)),
-				part.AwaitReassigned(ctx), first(part.Range(ctx, 0, -1)), first(part.Records(ctx, 0)),
+				errOnly(client.Topic(name).Partitions(ctx)), part.AwaitReassigned(ctx), first(part.Range(ctx, 0, -1)), first(part.Records(ctx, 0)),
 				errOnly(p.Send(ctx, recs[0])), errOnly(p.SendAll(ctx, recs)), errOnly(p.SendTogether(ctx, recs)),
 				errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{name}})),
 				client.Group("g").Reset(ctx, samsa.StartEarliest, name),
@@ -251,7 +252,6 @@ func TestInvalidNamesFailWithoutACluster(t *testing.T) {
 				require.ErrorIs(t, err, samsa.ErrInvalidTopic, "call %d", i)
 				require.Less(t, len(err.Error()), 2000, "call %d", i)
 			}
-			require.Empty(t, client.Topic(name).Partitions())
 		}
 		long := strings.Repeat("g", 5000)
 		g := client.Group(long)
@@ -263,7 +263,7 @@ func TestInvalidNamesFailWithoutACluster(t *testing.T) {
 		} {
 			require.ErrorContains(t, err, "5000 b", "call %d", i)
 		}
-		require.ErrorContains(t, errOnly(samsa.Open(ctx, samsa.Config{Addr: long, Transport: transport.NewNetwork()})), "1024 bytes")
+		require.ErrorContains(t, errOnly(samsa.Open(ctx, samsa.Config{InMemory: true, Addr: long, Transport: transport.NewNetwork()})), "1024 bytes")
 		require.Zero(t, time.Since(began))
 	})
 }

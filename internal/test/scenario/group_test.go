@@ -202,7 +202,7 @@ func TestGroupUsesCustomAssignor(t *testing.T) {
 
 func TestOpenRejectsInvalidAssignors(t *testing.T) {
 	for name, f := range map[string]samsa.Assignor{"": assignAllToLastInstance, "range": assignAllToLastInstance, "mine": nil} {
-		_, err := samsa.Open(t.Context(), samsa.Config{Assignors: map[string]samsa.Assignor{name: f}})
+		_, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Assignors: map[string]samsa.Assignor{name: f}})
 		require.ErrorContains(t, err, "Assignors")
 	}
 }
@@ -350,7 +350,7 @@ func TestGroupWorksWithTwoBrokersAndVoterOnlyNode(t *testing.T) {
 		brokers := make(chan *samsa.Broker, len(voters))
 		for _, v := range voters {
 			go func() {
-				b, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters, VoterOnly: v.ID == 3})
+				b, err := samsa.Open(ctx, samsa.Config{InMemory: true, ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters, VoterOnly: v.ID == 3})
 				if err != nil {
 					t.Error(err)
 				}

@@ -48,7 +48,7 @@ func withCluster(t *testing.T, n int, run func(ctx context.Context, t *testing.T
 // openSingleBroker opens one in-memory broker, which is closed when the test ends, and returns its
 // client.
 func openSingleBroker(ctx context.Context, t *testing.T) *samsa.Client {
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	require.NoError(t, broker.Ready(ctx))
@@ -63,7 +63,7 @@ func brokerOpener(t *testing.T, network *transport.Network, voters []samsa.Voter
 		if at := slices.IndexFunc(voters, func(v samsa.Voter) bool { return v.ID == id }); at >= 0 {
 			voters[at].Addr = addr
 		}
-		b, err := samsa.Open(t.Context(), samsa.Config{ID: id, Addr: addr, Transport: network, Voters: voters, Logger: slog.New(logs)})
+		b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, ID: id, Addr: addr, Transport: network, Voters: voters, Logger: slog.New(logs)})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = b.Close() })
 		return b

@@ -26,6 +26,7 @@ type hostedBroker struct {
 
 // openHostedBroker opens a broker, and sends one record to the topic "orders".
 func openHostedBroker(t *testing.T, cfg samsa.Config) hostedBroker {
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { broker.Close() })

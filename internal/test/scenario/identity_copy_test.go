@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -27,7 +28,7 @@ func TestCopyNeitherUsesNorHandsOutAddressesOfOriginal(t *testing.T) {
 					for range 15 {
 						for _, client := range []*samsa.Client{dialled, staging.client(started[len(started)-1])} {
 							require.NotContains(t, fmt.Sprint(addrsOf(client)), "production")
-							if len(client.Topics()) > 0 {
+							if len(unexported.KnownTopics(client)) > 0 {
 								_ = staging.send(client, "test", 400*time.Millisecond)
 							}
 						}

@@ -17,6 +17,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/replica/node"
@@ -166,7 +167,7 @@ func (s *site) send(client *samsa.Client, value string, timeout time.Duration) e
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: timeout})
 	require.NoError(s.t, err)
 	defer producer.Close()
-	records := make([]samsa.Record, len(client.Topic("orders").Partitions()))
+	records := make([]samsa.Record, len(unexported.KnownPartitions(client, "orders")))
 	require.NotEmpty(s.t, records)
 	for i := range records {
 		records[i] = samsa.Record{Topic: "orders", Partition: samsa.PartitionID(i), Value: []byte(value)}
@@ -183,7 +184,7 @@ func (s *site) mustSend(client *samsa.Client, value string) {
 // requireValues checks the values in each partition of "orders", as a broker reads them.
 func (s *site) requireValues(via samsa.BrokerID, want ...string) {
 	s.t.Helper()
-	partitions := s.client(via).Topic("orders").Partitions()
+	partitions := unexported.KnownPartitions(s.client(via), "orders")
 	require.NotEmpty(s.t, partitions)
 	for _, p := range partitions {
 		var got []string
@@ -203,7 +204,7 @@ func addrsOf(client *samsa.Client) (addrs []string) {
 }
 
 func (s *site) hasTopic(via samsa.BrokerID, name string) bool {
-	return slices.Contains(s.client(via).Topics(), name)
+	return slices.Contains(unexported.KnownTopics(s.client(via)), name)
 }
 
 // Join implements [transport.Transport].

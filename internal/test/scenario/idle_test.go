@@ -365,7 +365,7 @@ func TestPollsContinueThroughAWrappedTransport(t *testing.T) {
 			wrapper := &wrappedNetwork{Network: transport.NewNetwork()}
 			transports := map[string]transport.Transport{"broker": wrapper.Network, "client": wrapper.Network}
 			transports[wrapped] = wrapper
-			broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: transports["broker"]})
+			broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "a", Transport: transports["broker"]})
 			require.NoError(t, err)
 			defer broker.Close()
 			client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"a"}, Transport: transports["client"]})

@@ -193,6 +193,7 @@ func TestNewlyPromotedLeaderExpiresOldRecordsOnTime(t *testing.T) {
 // openAndSend opens a broker, sends records to a topic, and returns the broker.
 func openAndSend(t *testing.T, cfg samsa.Config, topic samsa.TopicConfig, recs ...samsa.Record) *samsa.Broker {
 	t.Helper()
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	require.NoError(t, broker.Client().EnsureTopic(t.Context(), topic))

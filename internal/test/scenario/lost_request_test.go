@@ -18,7 +18,7 @@ import (
 func TestClientCallsRetryLostRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: network})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "a", Transport: network})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, broker.Close()) })
 		own, archive := broker.Client(), backup.Dir(t.TempDir())
@@ -81,7 +81,7 @@ func TestClientResumesSoonAfterLongSilentOutage(t *testing.T) {
 	for _, outage := range []time.Duration{100 * time.Second, 190 * time.Second, 16 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, network := t.Context(), transport.NewNetwork()
-			broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network})
+			broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network})
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, broker.Close()) })
 			client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})

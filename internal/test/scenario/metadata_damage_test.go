@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/service/health"
@@ -48,7 +49,7 @@ func TestMetadataIsRepairedDailyAndAtClose(t *testing.T) {
 				require.Equal(t, len(ids), logs.countMessages("metadata file found damaged and rewritten"))
 				c.closeBrokers(ids...)
 				c.startBrokers(testContext(t), ids...)
-				require.Equal(t, []string{"orders"}, c.brokers[1].Client().Topics())
+				require.Equal(t, []string{"orders"}, unexported.KnownTopics(c.brokers[1].Client()))
 			})
 		}
 	}

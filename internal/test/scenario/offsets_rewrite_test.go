@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/transport"
 )
@@ -27,7 +28,7 @@ func TestPendingOffsetsSurviveRewriteOfDamagedOffsetsTopic(t *testing.T) {
 		c := f.consumer("1")
 		var beforeVerdict interceptor = func(_ context.Context, frame transport.Frame, call func() (transport.Frame, error)) (transport.Frame, error) {
 			if frame.Kind == protocol.EndTransaction.Kind && f.intercept.Swap(nil) != nil {
-				for _, p := range f.Topic(topics.Offsets).Partitions() {
+				for _, p := range unexported.KnownPartitions(f.Client, topics.Offsets) {
 					if disk.FlipBit(filepath.Join("samsa", fmt.Sprint(topics.Offsets, "-", p.ID()), "00000000000000000000.log"), 64, 0) == nil {
 						damaged++
 					}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 func makeStandalone(cfg *samsa.Config) { cfg.Addr, cfg.Transport, cfg.Voters = "", nil, nil }
@@ -73,7 +74,7 @@ func TestStandaloneBrokerGainsVotersAndBecomesStandaloneAgain(t *testing.T) {
 				c.closeBrokers(1, 2, 3)
 				c.configure = makeStandalone
 				c.startBrokers(ctx, 1)
-				require.Equal(t, []string{"first"}, c.brokers[1].Client().Topics())
+				require.Equal(t, []string{"first"}, unexported.KnownTopics(c.brokers[1].Client()))
 			})
 		})
 	}

@@ -40,7 +40,7 @@ func forEachPatternConsumer(t *testing.T, test func(*testing.T, *patternFixture,
 
 func newPatternFixture(t *testing.T) *patternFixture {
 	f, network := &patternFixture{t: t}, transport.NewNetwork()
-	broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: network, Authorize: func(r samsa.Request) error {
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "a", Transport: network, Authorize: func(r samsa.Request) error {
 		if _, found := f.forbidden.Load(r.Topic); found && r.Operation == samsa.OpRead {
 			return errors.New("forbidden")
 		}

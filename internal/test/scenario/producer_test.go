@@ -246,7 +246,7 @@ func TestOverlappingFlushesBothReportAFailure(t *testing.T) {
 func TestFailedSendWithoutCallbackIsLoggedAndCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logged := newLogRecorder(slog.LevelError)
-		broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(logged)})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Logger: slog.New(logged)})
 		require.NoError(t, err)
 		defer broker.Close()
 		p := ordersProducer(t, broker.Client(), samsa.ProducerConfig{Linger: time.Second})

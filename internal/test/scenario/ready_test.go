@@ -69,7 +69,7 @@ func TestReadyOnNonVoterQueriesVoters(t *testing.T) {
 		network := transport.NewNetwork()
 		voters := []samsa.Voter{{ID: 1, Addr: "a"}}
 		open := func(id samsa.BrokerID, addr string) *samsa.Broker {
-			b, err := samsa.Open(t.Context(), samsa.Config{ID: id, Addr: addr, Transport: network, Voters: voters})
+			b, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, ID: id, Addr: addr, Transport: network, Voters: voters})
 			require.NoError(t, err)
 			return b
 		}
@@ -88,7 +88,7 @@ func TestReadyOnNonVoterQueriesVoters(t *testing.T) {
 func TestReadyFailsWhenPeersNeverStart(t *testing.T) {
 	ctx := testContext(t)
 	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
-	broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: transport.NewNetwork(), Voters: voters})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: transport.NewNetwork(), Voters: voters})
 	require.NoError(t, err)
 	short, cancel := context.WithTimeout(ctx, 30*time.Millisecond)
 	defer cancel()
@@ -128,7 +128,7 @@ func TestReadyErrorDistinguishesWrongPortFromTLS(t *testing.T) {
 			link, err := tcp.New(tcp.Config{Listener: own})
 			require.NoError(t, err)
 			voters := []samsa.Voter{{ID: 1, Addr: own.Addr().String()}, {ID: 2, Addr: addr}}
-			broker, err := samsa.Open(ctx, samsa.Config{ID: 1, Addr: voters[0].Addr, Transport: link, Voters: voters})
+			broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, ID: 1, Addr: voters[0].Addr, Transport: link, Voters: voters})
 			require.NoError(t, err)
 			defer func() { require.NoError(t, broker.Close()) }()
 			for err = errors.New(""); !strings.Contains(err.Error(), addr); { // until the first call has failed

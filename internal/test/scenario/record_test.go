@@ -133,7 +133,7 @@ type order struct {
 
 func TestTypedTopicSendsAndReads(t *testing.T) {
 	ctx := t.Context()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
 	client := broker.Client()

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport"
@@ -151,7 +152,7 @@ func TestResizeUnderLoadLosesAndDoublesNothing(t *testing.T) {
 
 		sent := stopSending()
 		seen := make(map[string]bool)
-		for _, p := range client.Topic(ordersTopic).Partitions() {
+		for _, p := range unexported.KnownPartitions(client, ordersTopic) {
 			for rec, err := range p.Range(ctx, 0, -1) {
 				require.NoError(t, err)
 				require.False(t, seen[string(rec.Value)], "record %s is there twice", rec.Value)

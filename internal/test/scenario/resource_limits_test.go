@@ -15,6 +15,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
@@ -198,7 +199,7 @@ func TestBrokerRespectsOpenFilesLimit(t *testing.T) {
 			}
 			require.LessOrEqual(t, len(disk.Handles()), limit+5, "including the metadata log's files")
 		}
-		for _, p := range client.Topic("rides").Partitions() {
+		for _, p := range unexported.KnownPartitions(client, "rides") {
 			n := 0
 			for _, err := range p.Records(ctx, 0) {
 				require.NoError(t, err)

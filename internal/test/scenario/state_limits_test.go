@@ -180,6 +180,7 @@ func TestSmallVoterLimitsPartitionsOnlyByTheirMetadata(t *testing.T) {
 		var client *samsa.Client
 		for _, cfg := range []samsa.Config{{ID: 1, Addr: "voter", VoterOnly: true, MaxPartitions: 4}, {ID: 2, Addr: "data", MaxPartitions: 100}} {
 			cfg.Transport, cfg.Voters = network, voters
+			cfg.InMemory = true
 			b, err := samsa.Open(t.Context(), cfg)
 			require.NoError(t, err)
 			defer b.Close()

@@ -181,7 +181,7 @@ func TestStaticMemberJoinsDynamicallyOnOlderBroker(t *testing.T) {
 		defer cancel()
 		network := transport.NewNetwork()
 		link := &noStaticMembersTransport{Transport: network}
-		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: link})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: link})
 		require.NoError(t, err)
 		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
 		require.NoError(t, err)
@@ -236,7 +236,7 @@ func TestRestartedStaticMemberWaitsForOldSessionToExpire(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		network := transport.NewNetwork()
-		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network})
 		require.NoError(t, err)
 		alive, die := context.WithCancel(ctx)
 		dying, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: killableTransport{network, alive}})

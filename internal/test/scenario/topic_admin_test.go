@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
@@ -27,7 +28,7 @@ func TestCreateTopicIsIdempotentAndValidatesConfig(t *testing.T) {
 	} {
 		require.ErrorIs(t, client.CreateTopic(ctx, bad), samsa.ErrInvalidTopic, "%+v", bad)
 	}
-	require.Equal(t, []string{"t"}, client.Topics())
+	require.Equal(t, []string{"t"}, unexported.KnownTopics(client))
 
 	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
@@ -76,7 +77,7 @@ func TestEnsureTopicAcceptsAnyExistingConfiguration(t *testing.T) {
 		cfg := samsa.TopicConfig{Name: ordersTopic, Partitions: 2}
 		require.ErrorIs(t, client.CreateTopic(ctx, cfg), samsa.ErrTopicExists)
 		require.NoError(t, client.EnsureTopic(ctx, cfg))
-		require.Len(t, client.Topic(ordersTopic).Partitions(), 5)
+		require.Len(t, unexported.KnownPartitions(client, ordersTopic), 5)
 		require.ErrorIs(t, client.EnsureTopic(ctx, samsa.TopicConfig{Name: "new", Partitions: -2}), samsa.ErrInvalidTopic)
 	})
 }
@@ -222,7 +223,7 @@ func TestSuspiciousTopicSettingsAreLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged lockedBuffer
 		ctx := t.Context()
-		broker, err := samsa.Open(ctx, samsa.Config{Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 		require.NoError(t, err)
 		defer broker.Close()
 		client := broker.Client()

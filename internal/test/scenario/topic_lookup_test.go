@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
@@ -25,17 +26,19 @@ var topicLookups = map[string]func(context.Context, *samsa.Client, string) error
 		}
 		return err
 	},
-	"Topics": func(_ context.Context, c *samsa.Client, name string) error {
-		if all := c.Topics(); !slices.Contains(all, name) {
+	"Topics": func(ctx context.Context, c *samsa.Client, name string) error {
+		all, err := c.Topics(ctx)
+		if err == nil && !slices.Contains(all, name) {
 			return fmt.Errorf("topics are %q", all)
 		}
-		return nil
+		return err
 	},
-	"Partitions": func(_ context.Context, c *samsa.Client, name string) error {
-		if n := len(c.Topic(name).Partitions()); n != 1 {
-			return fmt.Errorf("%d partitions", n)
+	"Partitions": func(ctx context.Context, c *samsa.Client, name string) error {
+		all, err := c.Topic(name).Partitions(ctx)
+		if err == nil && len(all) != 1 {
+			return fmt.Errorf("%d partitions", len(all))
 		}
-		return nil
+		return err
 	},
 	"Partition.Info": func(ctx context.Context, c *samsa.Client, name string) error {
 		_, err := c.Topic(name).Partition(0).Info(ctx)
@@ -103,10 +106,16 @@ func TestTopicLookupsSucceedWithLaggingMetadata(t *testing.T) {
 		}
 
 		require.NoError(t, c.Broker(1).Client().CreateTopic(ctx, samsa.TopicConfig{Name: "grows"}))
-		require.Len(t, c.Broker(3).Client().Topic("grows").Partitions(), 1)
+		require.Len(t, unexported.KnownPartitions(c.Broker(3).Client(), "grows"), 1)
 		require.NoError(t, c.Broker(1).Client().AddPartitions(ctx, "grows", 2))
 		_, err := c.Broker(3).Client().Topic("grows").Partition(1).Info(ctx)
 		require.NoError(t, err)
+		require.NoError(t, c.Broker(1).Client().AddPartitions(ctx, "grows", 3))
+		grown, err := c.Broker(3).Client().Topic("grows").Partitions(ctx)
+		require.NoError(t, err)
+		require.Len(t, grown, 3)
+		_, err = c.Broker(3).Client().Topic("missing").Partitions(ctx)
+		require.ErrorIs(t, err, samsa.ErrUnknownTopic)
 	})
 }
 
@@ -117,16 +126,18 @@ func TestTopicIsNotReportedUnknownWithoutQuorum(t *testing.T) {
 		require.NoError(t, c.Kill(1))
 		require.NoError(t, c.Kill(2))
 		client := c.Broker(3).Client()
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		defer cancel()
-		_, err := client.Topic("t").Info(ctx)
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.NotErrorIs(t, err, samsa.ErrUnknownTopic)
-		require.ErrorContains(t, err, "no controller")
+		for _, call := range []string{"Topic.Info", "Topics", "Partitions"} {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			err := topicLookups[call](ctx, client, "t")
+			cancel()
+			require.ErrorIs(t, err, context.DeadlineExceeded, call)
+			require.NotErrorIs(t, err, samsa.ErrUnknownTopic, call)
+			require.ErrorContains(t, err, "no controller", call)
+		}
 
 		begun := time.Now()
 		for range 10 { // only the first call waits for a controller
-			require.Empty(t, client.Topics())
+			require.Empty(t, unexported.KnownTopics(client))
 		}
 		require.LessOrEqual(t, time.Since(begun), 5*time.Second)
 	})
@@ -137,7 +148,7 @@ func TestMissingTopicIsLoggedImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		logs := newLogRecorder(slog.LevelWarn)
-		broker, err := samsa.Open(ctx, samsa.Config{Logger: slog.New(logs)})
+		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Logger: slog.New(logs)})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, broker.Close()) }()
 		client := broker.Client()
@@ -196,7 +207,7 @@ func TestMissingTopicIsLoggedImmediately(t *testing.T) {
 func TestConsumerOfAMissingPartitionWarnsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logged := newLogRecorder(slog.LevelWarn)
-		broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(logged)})
+		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Logger: slog.New(logged)})
 		require.NoError(t, err)
 		defer broker.Close()
 		client := broker.Client()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
@@ -34,7 +35,7 @@ func TestRecreatedTopicStartsEmptyOnAllReplicas(t *testing.T) {
 		require.NoError(t, c.Kill(offline))
 		require.NoError(t, client.DeleteTopic(ctx, ordersTopic))
 		require.ErrorIs(t, client.DeleteTopic(ctx, ordersTopic), samsa.ErrUnknownTopic)
-		require.NotContains(t, client.Topics(), ordersTopic)
+		require.NotContains(t, unexported.KnownTopics(client), ordersTopic)
 		require.NoError(t, client.CreateTopic(ctx, cfg))
 
 		_, err = producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte("for the old one")})
@@ -125,7 +126,7 @@ func TestClientAcceptsNewClusterAtSameAddress(t *testing.T) {
 		defer cancel()
 		net := transport.NewNetwork()
 		open := func() *samsa.Broker {
-			b, err := samsa.Open(ctx, samsa.Config{Addr: "here", Transport: net})
+			b, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "here", Transport: net})
 			require.NoError(t, err)
 			require.NoError(t, b.Ready(ctx))
 			return b
@@ -148,7 +149,7 @@ func TestClientAcceptsNewClusterAtSameAddress(t *testing.T) {
 		again := open()
 		defer again.Close()
 		waitUntil(ctx, t, "the new cluster", func() bool { return client.Cluster().ID != before })
-		require.Empty(t, client.Topics())
+		require.Empty(t, unexported.KnownTopics(client))
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Partitions: 2}))
 		_, err = producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte("for the old topic")})
 		require.ErrorIs(t, err, samsa.ErrUnknownTopic)

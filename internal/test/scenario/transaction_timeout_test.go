@@ -22,7 +22,7 @@ func TestMaxTransactionTimeoutLimitsOnlyNewOwners(t *testing.T) {
 		err = f.transactor(long).Do(ctx, sendBoth("refused"))
 		require.ErrorContains(f.t, err, "exceeds the limit of 1h0m0s; lower it, or raise the brokers' Config.MaxTransactionTimeout")
 		require.NotErrorIs(f.t, err, samsa.ErrAborted)
-		_, err = samsa.Open(ctx, samsa.Config{MaxTransactionTimeout: time.Minute})
+		_, err = samsa.Open(ctx, samsa.Config{InMemory: true, MaxTransactionTimeout: time.Minute})
 		require.ErrorContains(f.t, err, "MaxTransactionTimeout is 1m0s")
 
 		restartWith := func(limit time.Duration) {

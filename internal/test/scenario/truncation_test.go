@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
@@ -194,7 +195,7 @@ func TestHandlersKeepUnfinishedRecordsBelowTruncation(t *testing.T) {
 		runWithTruncatedTopic(t, name, samsa.Synced, func(f truncatedTopic) {
 			old := f.send("old", failing+10)
 			f.handle(5*time.Second, old[2:2+failing]...)
-			require.Equal(f, failing > 1, len(f.client.Topics()) > 3, "topics: %v", f.client.Topics())
+			require.Equal(f, failing > 1, len(unexported.KnownTopics(f.client)) > 3, "topics: %v", unexported.KnownTopics(f.client))
 			f.repair()
 			want := append(f.send("new", failing+20), old[2:min(2+failing, 5)]...)
 			isLost := func(value string) bool { return slices.Contains(old[5:], value) } // its waiting copy may run before the rewind

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/replica/quorum"
 )
@@ -90,7 +91,7 @@ func TestVotersWithEmptyDirectoriesAreReplacedInTurn(t *testing.T) {
 					require.True(t, isVoting(c.brokers[id].Quorum()))
 				}
 				c.waitVoting(1, 2, 3)
-				require.Equal(t, []string{"t"}, c.brokers[3].Client().Topics())
+				require.Equal(t, []string{"t"}, unexported.KnownTopics(c.brokers[3].Client()))
 				require.Zero(t, logs.countMessages("vote"))
 			})
 		})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -158,7 +159,7 @@ func (sim *simulation) drainAgenda() {
 
 // readValues returns the committed values of a topic that has one partition, or does not exist yet.
 func readValues[T any](sim *simulation, topic samsa.TypedTopic[T]) (values []T) {
-	for _, part := range sim.client.Topic(topic.Name).Partitions() {
+	for _, part := range unexported.KnownPartitions(sim.client, topic.Name) {
 		start, end, err := part.Bounds(sim.ctx)
 		sim.must(err)
 		for m, err := range topic.Read(part.Range(sim.ctx, start, end.Offset)) {

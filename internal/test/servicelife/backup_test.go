@@ -90,7 +90,7 @@ func (sim *simulation) archiveSize() (size int) {
 func (sim *simulation) startStaging() {
 	sim.sleep(time.Second) // a backup that has just started writes its lease
 	sim.logEvent("start a staging instance with the same archive")
-	broker, err := samsa.Open(sim.ctx, samsa.Config{})
+	broker, err := samsa.Open(sim.ctx, samsa.Config{InMemory: true})
 	sim.must(err)
 	defer broker.Close()
 	report, err := backup.Recover(sim.ctx, broker.Client(), sim.archive)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -58,7 +59,7 @@ func (sim *simulation) handleInBatches() {
 	}
 
 	sim.must(sim.client.Group(name).Delete(sim.ctx))
-	for _, topic := range sim.client.Topics() {
+	for _, topic := range unexported.KnownTopics(sim.client) {
 		if topic == name || strings.HasPrefix(topic, name+".") {
 			sim.must(sim.client.DeleteTopic(sim.ctx, topic))
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // pay gives the payments their IDs and amounts, sends them, and adds them to the model.
@@ -57,7 +58,7 @@ func (sim *simulation) floodOneAccount() {
 		return // a flood is expensive, so a simulation has at most one
 	}
 	sim.drainLedger()
-	busy, partitions := sim.randomAccount(), len(sim.client.Topic(charges.Name).Partitions())
+	busy, partitions := sim.randomAccount(), len(unexported.KnownPartitions(sim.client, charges.Name))
 	other := otherKeyOfPartition(busy, partitions)
 	before := readTable(sim, sim.remote.totals)[other]
 	sim.logEvent("flood %s with payments", busy)
@@ -97,7 +98,7 @@ func (sim *simulation) chargePerRecord() {
 func (sim *simulation) addLedgerPartition() {
 	sim.drainLedger()
 	name := pick(sim, ledgerTopics...).Name
-	count := len(sim.client.Topic(name).Partitions())
+	count := len(unexported.KnownPartitions(sim.client, name))
 	sim.logEvent("add partition %d to %s", count, name)
 	sim.must(sim.client.AddPartitions(sim.ctx, name, count+1))
 	sim.sleep(15 * time.Second) // wait until all producers have the change

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -151,7 +152,7 @@ func (sim *simulation) drainLedger() {
 // rollBackLedger removes the payments that a restore has lost. None may be older than archivedUntil.
 func (sim *simulation) rollBackLedger(archivedUntil time.Time) {
 	restored := make(map[payment]bool)
-	for _, part := range sim.client.Topic(payments.Name).Partitions() {
+	for _, part := range unexported.KnownPartitions(sim.client, payments.Name) {
 		start, end, err := part.Bounds(sim.ctx)
 		sim.must(err)
 		for rec, err := range part.Range(sim.ctx, start, end.Offset) {

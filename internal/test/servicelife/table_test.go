@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // checkTable compares the table of a compacted topic with the topic's records. A table stays open
@@ -55,7 +56,7 @@ func readTable[T any](sim *simulation, table *samsa.Table[T]) map[string]T {
 func (sim *simulation) compareTable(name string, table *samsa.Table[string]) error {
 	got := readTable(sim, table)
 	s := &clusterSnapshot{readable: make(map[*record]bool)}
-	for _, p := range sim.client.Topic(name).Partitions() {
+	for _, p := range unexported.KnownPartitions(sim.client, name) {
 		sim.eventually(func() error { return sim.readPartition(s, p) })
 	}
 	sim.mu.Lock()

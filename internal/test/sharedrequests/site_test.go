@@ -153,6 +153,7 @@ func (s *site) open(id int) {
 	if s.embedded && id == 1 {
 		cfg.Transport = s.spy
 	}
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(s.t.Context(), cfg)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = broker.Close() })

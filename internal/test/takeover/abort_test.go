@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service"
 )
 
@@ -70,7 +71,7 @@ func TestSchedulersTransactionEndsWithItsBroker(t *testing.T) {
 		f.run(app)
 		require.NoError(t, results.Send(t.Context(), app, event{Number: 1, Count: 1}, service.After(8*time.Second)))
 		time.Sleep(5 * time.Second)
-		for _, p := range f.observer.Topic("__consumer_offsets").Partitions() {
+		for _, p := range unexported.KnownPartitions(f.observer, "__consumer_offsets") {
 			require.NoError(t, f.observer.TransferLeader(t.Context(), "__consumer_offsets", p.ID(), healthy))
 		}
 		f.Delay(victim, healthy, 100*time.Millisecond)

@@ -16,6 +16,7 @@ import (
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/handle"
@@ -181,12 +182,12 @@ func (f *fleet) watch(topic string) {
 
 // place makes one broker lead all partitions of the application, and one coordinate all groups.
 func (f *fleet) place(leader, coordinator samsa.BrokerID) {
-	for _, topic := range append(f.observer.Topics(), topics.Offsets) {
+	for _, topic := range append(unexported.KnownTopics(f.observer), topics.Offsets) {
 		to := leader
 		if topic == topics.Offsets {
 			to = coordinator
 		}
-		for _, p := range f.observer.Topic(topic).Partitions() {
+		for _, p := range unexported.KnownPartitions(f.observer, topic) {
 			require.NoError(f.t, f.observer.TransferLeader(f.t.Context(), topic, p.ID(), to))
 		}
 	}

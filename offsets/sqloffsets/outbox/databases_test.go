@@ -225,7 +225,7 @@ func newFixtureOnLoopback(t *testing.T, db *sql.DB) *fixture {
 	require.NoError(t, err)
 	network, err := tcp.New(tcp.Config{Listener: listener})
 	require.NoError(t, err)
-	broker, err := samsa.Open(t.Context(), samsa.Config{Addr: listener.Addr().String(), Transport: network})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: listener.Addr().String(), Transport: network})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	f := &fixture{TB: t, ctx: t.Context(), db: db, client: broker.Client()}

@@ -23,7 +23,7 @@ func check(err error) {
 func Example() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	check(err)
 	defer broker.Close()
 	client := broker.Client()

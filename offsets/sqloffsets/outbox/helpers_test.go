@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 	"github.com/samsalog/samsa/samsatest"
 )
@@ -125,7 +126,7 @@ func (f *fixture) awaitBacklog(o *Outbox, want int64) {
 }
 
 func (f *fixture) read(topic string) (recs []samsa.Record) {
-	for _, part := range f.client.Topic(topic).Partitions() {
+	for _, part := range unexported.KnownPartitions(f.client, topic) {
 		for rec, err := range part.Range(f.ctx, 0, -1) {
 			require.NoError(f, err)
 			recs = append(recs, rec)

@@ -91,7 +91,7 @@ func TestRelayEndsWithItsClient(t *testing.T) {
 func TestRelayWarnsAboutSQLiteSettingsWithItsClientsLogger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{TB: t, ctx: t.Context()}
-		broker, err := samsa.Open(f.ctx, samsa.Config{Logger: slog.New(slog.NewTextHandler(&f.log, nil))})
+		broker, err := samsa.Open(f.ctx, samsa.Config{InMemory: true, Logger: slog.New(slog.NewTextHandler(&f.log, nil))})
 		require.NoError(t, err)
 		defer broker.Close()
 		db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "db"))
@@ -106,7 +106,7 @@ func TestRelayWarnsAboutSQLiteSettingsWithItsClientsLogger(t *testing.T) {
 }
 
 func TestClientWithoutLoggerLeavesTheDefaultLogger(t *testing.T) {
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	defer broker.Close()
 	require.Same(t, slog.Default(), defaultLogger(broker.Client()))

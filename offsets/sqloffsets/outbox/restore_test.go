@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/transport"
@@ -48,7 +49,7 @@ func (s *site) lose() { _ = s.broker.Close() }
 
 func (s *site) startEmpty() {
 	var err error
-	s.broker, err = samsa.Open(s.ctx, samsa.Config{Addr: "broker", Transport: s.network})
+	s.broker, err = samsa.Open(s.ctx, samsa.Config{InMemory: true, Addr: "broker", Transport: s.network})
 	require.NoError(s, err)
 	s.client = s.broker.Client()
 }
@@ -70,7 +71,7 @@ func (s *site) restore(store backup.Store, emptyFor time.Duration) {
 	s.lose()
 	s.startEmpty()
 	time.Sleep(emptyFor)
-	require.Empty(s, s.client.Topics(), "backup.Recover restores only a cluster without topics")
+	require.Empty(s, unexported.KnownTopics(s.client), "backup.Recover restores only a cluster without topics")
 	s.gap = 2*s.gap + 10_000
 	_, err := backup.Restore(s.ctx, s.client, store, backup.RestoreConfig{Gap: s.gap})
 	require.NoError(s, err)
@@ -124,7 +125,7 @@ func TestRelayCreatesNoTopicInAnEmptyCluster(t *testing.T) {
 		s.startEmpty()
 		s.add("orders k a")
 		time.Sleep(20 * time.Second)
-		require.Empty(s, s.client.Topics())
+		require.Empty(s, unexported.KnownTopics(s.client))
 		s.restore(store, 0)
 		s.awaitBacklog(s.outbox, 0)
 		require.Equal(s, "a", s.values("orders"))

@@ -44,7 +44,7 @@ func Example() {
 	defer func() { _ = db.Close() }()
 	_, err = db.ExecContext(ctx, "CREATE TABLE accounts (name text PRIMARY KEY, balance integer); INSERT INTO accounts VALUES ('ada', 100)")
 	check(err)
-	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	check(err)
 	defer func() { _ = broker.Close() }()
 	quiet := slog.New(slog.DiscardHandler)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/backup"
@@ -74,7 +75,7 @@ func inVirtualTime(t *testing.T, test func(*site)) {
 
 func (s *site) startBroker() {
 	var err error
-	s.broker, err = samsa.Open(s.ctx, samsa.Config{Addr: "broker", Transport: s.network})
+	s.broker, err = samsa.Open(s.ctx, samsa.Config{InMemory: true, Addr: "broker", Transport: s.network})
 	require.NoError(s, err)
 	s.client = s.broker.Client()
 }
@@ -193,7 +194,7 @@ func (s *site) letters(group string) (all []handle.Letter) {
 }
 
 func (s *site) read(topic string) (recs []samsa.Record) {
-	for _, part := range s.client.Topic(topic).Partitions() {
+	for _, part := range unexported.KnownPartitions(s.client, topic) {
 		for rec, err := range part.Range(s.ctx, 0, -1) {
 			require.NoError(s, err)
 			recs = append(recs, rec)
@@ -204,7 +205,7 @@ func (s *site) read(topic string) (recs []samsa.Record) {
 
 // expire deletes all records of a topic, as its retention would.
 func (s *site) expire(topic string) {
-	for _, part := range s.client.Topic(topic).Partitions() {
+	for _, part := range unexported.KnownPartitions(s.client, topic) {
 		_, end, err := part.Bounds(s.ctx)
 		require.NoError(s, err)
 		_, err = part.DeleteBefore(s.ctx, end.Offset)

@@ -16,7 +16,7 @@ import (
 )
 
 func newCluster(t *testing.T) *samsa.Client {
-	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	return broker.Client()

@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/rename"
@@ -391,12 +392,12 @@ func TestGuardChecksTheStateBeforeAMove(t *testing.T) {
 	withGuard(t, func(t *testing.T, f *guardFixture) {
 		f.Self.State = "totals"
 		f.awaitDelay()
-		require.NotContains(t, f.Client.Topics(), owner, "a handler claims its state only after the move")
+		require.NotContains(t, unexported.KnownTopics(f.Client), owner, "a handler claims its state only after the move")
 
 		process := *f.Guard
 		process.Self.Kind = deploy.Process
 		require.NoError(t, process.checkState(t.Context()))
-		require.Contains(t, f.Client.Topics(), owner)
+		require.Contains(t, unexported.KnownTopics(f.Client), owner)
 
 		require.ErrorIs(t, f.Step(t.Context()), keystate.ErrForeignClaim)
 		require.EqualValues(t, -1, f.committed("billing").Offset)

@@ -108,7 +108,13 @@ func (g *Guard) hasLostInputGroup(ctx context.Context, s survey) (bool, error) {
 
 // hasHadRecords ignores aborted records, which a first run may leave behind without a commit.
 func hasHadRecords(ctx context.Context, inbox *samsa.Topic) (bool, error) {
-	return parallel.Any(ctx, inbox.Partitions(), func(ctx context.Context, p *samsa.Partition) (bool, error) {
+	partitions, err := inbox.Partitions(ctx)
+	if errors.Is(err, samsa.ErrUnknownTopic) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	return parallel.Any(ctx, partitions, func(ctx context.Context, p *samsa.Partition) (bool, error) {
 		start, end, err := p.Bounds(ctx)
 		if err != nil || start > 0 {
 			return err == nil, err

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 )
 
@@ -16,6 +17,6 @@ func TestAdoptLeavesACompactedTopicAlone(t *testing.T) {
 			{Name: "orders", Partitions: 4}, {Name: "totals", Partitions: 2, Compact: true},
 		}}).Client()
 		require.NoError(t, Adopt(t.Context(), client, "totals", "orders"))
-		require.Len(t, client.Topic("totals").Partitions(), 2)
+		require.Len(t, unexported.KnownPartitions(client, "totals"), 2)
 	})
 }

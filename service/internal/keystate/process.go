@@ -27,8 +27,12 @@ func (b *Binding) checkNewProcess(ctx context.Context) error {
 		return err
 	}
 	hasRun := slices.ContainsFunc(commits, func(c window.Commit) bool { return c.Offset > 0 })
+	partitions, err := b.client.Topic(b.Input).Partitions(ctx)
+	if err != nil {
+		return err
+	}
 	// The group may have been deleted.
-	trimmed, err := parallel.Any(ctx, b.client.Topic(b.Input).Partitions(), func(ctx context.Context, p *samsa.Partition) (bool, error) {
+	trimmed, err := parallel.Any(ctx, partitions, func(ctx context.Context, p *samsa.Partition) (bool, error) {
 		start, _, err := p.Bounds(ctx)
 		return start > 0, err
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
@@ -55,7 +56,7 @@ func TestRestoreWithoutTheGroupAppliesEachCommandOnce(t *testing.T) {
 		store := storetest.Memory()
 		_, err := backup.Once(f.ctx, f.client, store, backup.Config{})
 		f.NoError(err)
-		for _, name := range f.client.Topics() {
+		for _, name := range unexported.KnownTopics(f.client) {
 			f.NoError(f.client.DeleteTopic(f.ctx, name))
 		}
 		_, err = backup.Restore(f.ctx, f.client, store, backup.RestoreConfig{NewIDs: true})

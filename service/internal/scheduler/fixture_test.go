@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
 	"github.com/samsalog/samsa/service/internal/scheduler"
@@ -102,7 +103,7 @@ func (f *fixture) advance(d time.Duration) {
 }
 
 func readAll(t testing.TB, client *samsa.Client, name string) (recs []samsa.Record) {
-	for _, p := range client.Topic(name).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, name) {
 		info, err := p.Info(t.Context())
 		require.NoError(t, err)
 		for rec, err := range p.Range(t.Context(), info.Start, -1) {

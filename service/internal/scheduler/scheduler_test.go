@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
@@ -229,7 +230,7 @@ func TestJobsOfADeletedTopicWaitForItsReturn(t *testing.T) {
 		f.NoError(f.client.DeleteTopic(f.ctx, topic))
 		f.requireProblems()
 		f.advance(2 * day)
-		f.Empty(f.client.Topics())
+		f.Empty(unexported.KnownTopics(f.client))
 		f.NoError(f.client.CreateTopic(f.ctx, samsa.TopicConfig{Name: topic}))
 		f.send("c", 0)
 		f.requireValues(topic, "c")
@@ -275,7 +276,7 @@ func TestJobsNeedPermissionToWriteTheirTopic(t *testing.T) {
 func TestListAndGetReadWithoutAnOwner(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.Zero(f.count())
-		f.Equal([]string{topic}, f.client.Topics())
+		f.Equal([]string{topic}, unexported.KnownTopics(f.client))
 		var commands []samsa.Record
 		for i := range 600 {
 			n := i * 7 % 600

@@ -14,7 +14,7 @@ import (
 
 // Every visitor can view the cluster, but only the operator can change it.
 func Example() {
-	broker, err := samsa.Open(context.Background(), samsa.Config{})
+	broker, err := samsa.Open(context.Background(), samsa.Config{InMemory: true})
 	if err != nil {
 		log.Fatal(err)
 	}

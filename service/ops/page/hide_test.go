@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/ops/page"
@@ -62,7 +63,7 @@ func (s *testSite) revealedSecrets() map[string]string {
 	require.NoError(s, err)
 	secret, revealed := regexp.MustCompile(`secret-[a-z]+`), make(map[string]string)
 	for _, param := range page.RouteParams() {
-		for _, name := range append(s.client.Topics(), groups...) {
+		for _, name := range append(unexported.KnownTopics(s.client), groups...) {
 			for _, rest := range []string{"", "&partition=0&offset=0&text=secret&topic=" + name} {
 				link := "/?" + param + "=" + name + rest
 				resp := httptest.NewRecorder()

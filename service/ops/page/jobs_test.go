@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/ops/page"
@@ -163,7 +164,7 @@ func TestRecordsOfSupportingTopicsAreDecoded(t *testing.T) {
 		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableJobActions: true})
 		require.Contains(s, s.submit(s.jobForm(page.CancelJob, "scheduled")), "canceled in time, for all groups")
 		s.submit(s.jobForm(page.CancelJob, "retrying"))
-		for _, topic := range s.client.Topics() {
+		for _, topic := range unexported.KnownTopics(s.client) {
 			for _, view := range []string{"records", "tail"} {
 				require.NotContains(s, s.get(200, "topic", topic, view, ""), `\x`, topic)
 			}

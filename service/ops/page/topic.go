@@ -96,7 +96,7 @@ func (p *server) describeTopic(ctx context.Context, name string) (samsa.TopicInf
 	defer cancel()
 	info.Partitions = make([]samsa.PartitionInfo, info.Config.Partitions)
 	var wg sync.WaitGroup
-	for i := range info.Partitions { // Topic.Partitions would wait for a recovery
+	for i := range info.Partitions { // Topic.Partitions would wait for a controller
 		part := t.Partition(samsa.PartitionID(i))
 		wg.Go(func() {
 			partInfo, err := part.Info(retryCtx)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -49,11 +50,13 @@ func testEveryMethod(ctx context.Context, t *testing.T, c *samsa.Client) {
 	works("Client.EnsureTopic", c.EnsureTopic(ctx, samsa.TopicConfig{Name: name}))
 	works("Client.AlterTopic", c.AlterTopic(ctx, samsa.TopicConfig{Name: name, Retention: time.Hour}))
 	works("Client.AddPartitions", c.AddPartitions(ctx, name, 2))
-	holds("Client.Topics", len(c.Topics()) > 0)
+	names, err := c.Topics(ctx)
+	holds("Client.Topics", err == nil && slices.Contains(names, name))
 	holds("Client.Cluster", c.Cluster().Controller == broker)
 	holds("Client.Topic", topic.Name() == name)
 	holds("Topic.Name", topic.Name() == name)
-	holds("Topic.Partitions", len(topic.Partitions()) == 2)
+	partitions, err := topic.Partitions(ctx)
+	holds("Topic.Partitions", err == nil && len(partitions) == 2)
 	holds("Topic.Partition", topic.Partition(1).ID() == 1)
 	holds("Partition.ID", part.ID() == 0)
 	works("Topic.Info", errorOf(topic.Info(ctx)))

@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport"
@@ -364,7 +365,7 @@ func testKafkaRefusals(t *testing.T, target copyTarget) {
 		require.NoError(t, err)
 		require.Zero(t, resp.Resources[0].ErrorCode)
 		pollUntilTrue(t, func() bool { // Kafka applies changes asynchronously
-			to.Topics()
+			unexported.KnownTopics(to)
 			info, err := to.Topic("old").Info(ctx)
 			return err == nil && fmt.Sprint(info.Config.MaxBatchBytes) == batch
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
@@ -53,6 +54,7 @@ func dialTransport(t *testing.T, addrs []string, tr transport.Transport) *samsa.
 }
 
 func openSamsaBroker(t *testing.T, cfg samsa.Config) *samsa.Broker {
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
@@ -107,7 +109,7 @@ func formatPartitionFrom(t *testing.T, client *samsa.Client, topic string, p sam
 }
 
 func formatTopic(t *testing.T, client *samsa.Client, topic string) (recs []string) {
-	for _, p := range client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, topic) {
 		recs = append(recs, formatPartitionFrom(t, client, topic, p.ID(), 0)...)
 	}
 	return recs
@@ -121,7 +123,7 @@ func unreadRecords(t *testing.T, client *samsa.Client, topic, group string) (rec
 	for _, p := range info.Partitions {
 		committed[p.TopicPartition] = p.Committed
 	}
-	for _, p := range client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, topic) {
 		recs = append(recs, formatPartitionFrom(t, client, topic, p.ID(), committed[samsa.TopicPartition{Topic: topic, Partition: p.ID()}])...)
 	}
 	return recs

@@ -102,7 +102,9 @@ func (m *copyModel) makeHistory(t *testing.T, source *samsa.Client) {
 	}
 	m.produce(t, source)
 
-	for _, p := range topic.Partitions() {
+	partitions, err := topic.Partitions(ctx)
+	require.NoError(t, err)
+	for _, p := range partitions {
 		info, err := p.Info(ctx)
 		require.NoError(t, err)
 		random := func() samsa.Offset { return samsa.Offset(m.rng.Int64N(int64(info.End) + 1)) }

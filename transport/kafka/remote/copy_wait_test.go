@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/stretchr/testify/require"
 )
@@ -153,10 +154,10 @@ func TestCopyRefusesToLoseWaitingRecords(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newWaitingFixture(t, startSamsaTarget(t), 3)
 				prepare(f)
-				before := f.to.Topics()
+				before := unexported.KnownTopics(f.to)
 				require.ErrorContains(t, f.copy("mail"), want)
 				require.ErrorContains(t, Copy(t.Context(), f.from, f.to, waitTopic), "skip it")
-				require.Equal(t, before, f.to.Topics())
+				require.Equal(t, before, unexported.KnownTopics(f.to))
 				require.Empty(t, formatTopic(t, f.to, "jobs"))
 			})
 		})

@@ -22,5 +22,5 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer client.Close()
-	fmt.Println(client.Topics())
+	fmt.Println(client.Topics(context.Background()))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/realkafka"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -108,7 +109,7 @@ func eventually(ctx context.Context, t *testing.T, what string, cond func() bool
 // replicas, and describes the test's topic.
 func awaitFullISR(ctx context.Context, t *testing.T, client *samsa.Client) (info samsa.TopicInfo) {
 	eventually(ctx, t, "full ISRs", func() bool {
-		for _, name := range append(client.Topics(), failoverTopic) {
+		for _, name := range append(unexported.KnownTopics(client), failoverTopic) {
 			var err error
 			info, err = client.Topic(name).Info(ctx)
 			require.NoError(t, err)
@@ -230,7 +231,7 @@ func (h *history) verify(ctx context.Context, client *samsa.Client) {
 		dead[serialOf(letter.Record)] = true
 	}
 	stored, newestByKey := make(map[int]samsa.Record), make(map[string]int)
-	for _, p := range client.Topic(failoverTopic).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, failoverTopic) {
 		for rec, err := range p.Range(ctx, 0, -1) {
 			require.NoError(t, err)
 			serial := serialOf(rec)

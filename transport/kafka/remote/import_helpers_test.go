@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -84,14 +85,14 @@ func (it *importTest) backUp() backup.Point {
 func (it *importTest) restore() *samsa.Client {
 	verification, err := backup.Verify(it.ctx, it.store, backup.VerifyConfig{Deep: true})
 	require.NoError(it, err)
-	broker, err := samsa.Open(it.ctx, samsa.Config{})
+	broker, err := samsa.Open(it.ctx, samsa.Config{InMemory: true})
 	require.NoError(it, err)
 	it.Cleanup(func() { require.NoError(it, broker.Close()) })
 	target := broker.Client()
 	report, err := backup.Restore(it.ctx, target, it.store, backup.RestoreConfig{Gap: backup.NoGap})
 	require.NoError(it, err)
 	require.Equal(it, verification.Newest, report.Point)
-	for _, topic := range it.source.Topics() {
+	for _, topic := range unexported.KnownTopics(it.source) {
 		if !strings.HasPrefix(topic, it.prefix) {
 			continue
 		}
@@ -102,7 +103,7 @@ func (it *importTest) restore() *samsa.Client {
 }
 
 func (it *importTest) bounds(client *samsa.Client, topic string) (all [][2]samsa.Offset) {
-	for _, p := range client.Topic(topic).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, topic) {
 		info, err := p.Info(it.ctx)
 		require.NoError(it, err)
 		all = append(all, [2]samsa.Offset{info.Start, info.Stable})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -53,7 +54,7 @@ func TestTransportRejectsBrokersAndRequiresOptInToWeakerGuarantees(t *testing.T)
 	_, addrs := startFakeKafka(t)
 	_, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: addrs, Transport: &Kafka{}})
 	require.ErrorContains(t, err, "set Kafka.AcceptWeaker")
-	_, err = samsa.Open(t.Context(), samsa.Config{Addr: addrs[0], Transport: &Kafka{AcceptWeaker: true}})
+	_, err = samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: addrs[0], Transport: &Kafka{AcceptWeaker: true}})
 	require.ErrorContains(t, err, "use samsa.Dial")
 }
 
@@ -124,7 +125,7 @@ func TestClientsShareConnections(t *testing.T) {
 	shared := k.sharedConn
 	require.NoError(t, clients[0].CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
 	require.NoError(t, clients[0].Close())
-	require.Equal(t, []string{"rides"}, clients[1].Topics())
+	require.Equal(t, []string{"rides"}, unexported.KnownTopics(clients[1]))
 	require.NoError(t, clients[1].Close())
 	require.Nil(t, k.sharedConn)
 	require.Error(t, shared.client.Ping(ctx), "the shared client must be closed")

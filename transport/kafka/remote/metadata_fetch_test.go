@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
@@ -24,7 +25,7 @@ func TestTopicSurvivesResponsesOfLaggingBrokers(t *testing.T) {
 		kafka.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Resource: "new", Err: kerr.UnknownTopicOrPartition, Count: 2})
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "new", Compact: true}))
 		requireTopic := func() {
-			require.Contains(t, client.Topics(), "new") // refreshes the metadata
+			require.Contains(t, unexported.KnownTopics(client), "new") // refreshes the metadata
 			topic, _ := cluster.Of(client).Router.View.Topic("new")
 			require.True(t, topic.Config.Compact)
 		}
@@ -38,7 +39,7 @@ func TestTopicSurvivesResponsesOfLaggingBrokers(t *testing.T) {
 			lag.Remove()
 		}
 		require.NoError(t, kafka.DeleteTopic("new"))
-		require.NotContains(t, client.Topics(), "new")
+		require.NotContains(t, unexported.KnownTopics(client), "new")
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/stretchr/testify/assert"
@@ -61,7 +62,7 @@ func testHandlersKeepWaitingRecords(ctx context.Context, t *testing.T, client *s
 		return c != nil && c.StoredBefore >= queued/2
 	}))
 	stop()
-	require.Contains(t, client.Topics(), topics.WaitTopic("tasks", topic))
+	require.Contains(t, unexported.KnownTopics(client), topics.WaitTopic("tasks", topic))
 	_, err = client.Topic(topic).Partition(0).DeleteBefore(ctx, queued/2)
 	require.NoError(t, err)
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -124,7 +125,7 @@ func testTopicAdmin(ctx context.Context, t *testing.T, _ []string, client *samsa
 	require.ErrorIs(t, err, samsa.ErrTopicExists)
 	require.ErrorContains(t, err, "Partitions is 2, not 3")
 	require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "a b"}), samsa.ErrInvalidTopic)
-	require.Contains(t, client.Topics(), "fares")
+	require.Contains(t, unexported.KnownTopics(client), "fares")
 	require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "events", KeyHistory: true}), samsa.ErrUnsupported)
 	require.ErrorContains(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: "fares", KeyHistory: true}), "Apache Kafka has no KeyHistory")
 
@@ -148,7 +149,7 @@ func testTopicAdmin(ctx context.Context, t *testing.T, _ []string, client *samsa
 	require.ErrorIs(t, client.Reassign(ctx, "fares", 0, []samsa.BrokerID{1}), samsa.ErrUnsupported)
 	require.ErrorIs(t, client.AddVoter(ctx, 1), samsa.ErrUnsupported)
 	require.NoError(t, client.DeleteTopic(ctx, "fares"))
-	require.NotContains(t, client.Topics(), "fares")
+	require.NotContains(t, unexported.KnownTopics(client), "fares")
 	require.ErrorIs(t, client.DeleteTopic(ctx, "fares"), samsa.ErrUnknownTopic)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/test/indexfault"
 	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/transport"
@@ -253,7 +254,7 @@ func (s *keySite) injectFaults() {
 // scan returns the committed records of each key, as a consumer reads them.
 func (s *keySite) scan(client *samsa.Client) map[string][]event {
 	scanned := make(map[string][]event)
-	for _, p := range client.Topic(eventTopic).Partitions() {
+	for _, p := range unexported.KnownPartitions(client, eventTopic) {
 		require.Eventually(s.t, func() bool {
 			info, err := p.Info(s.t.Context())
 			return err == nil && len(info.ISR) == voters && info.End > 0 && info.Stable == info.End

@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/transactor/txtest"
 	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
@@ -134,7 +135,7 @@ func (f *stateFixture) withholdMetadata() {
 }
 
 func (f *stateFixture) coordinatorRecords() (n samsa.Offset) {
-	for _, p := range f.writer.Topic("__consumer_offsets").Partitions() {
+	for _, p := range unexported.KnownPartitions(f.writer, "__consumer_offsets") {
 		info, err := p.Info(f.ctx)
 		require.NoError(f.t, err)
 		n += info.End

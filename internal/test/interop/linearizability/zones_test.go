@@ -72,6 +72,7 @@ func newStoppedSite(t *testing.T, brokers int, opaque bool) *site {
 func (s *site) open(id samsa.BrokerID, cfg samsa.Config) {
 	cfg.ID = id
 	cfg.Addr = string(addrOf(id))
+	cfg.InMemory = cfg.Dir == "" && cfg.FS == nil
 	broker, err := samsa.Open(s.t.Context(), cfg)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = broker.Close() })

@@ -17,6 +17,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 	"github.com/samsalog/samsa/offsets/sqloffsets/outbox"
 	"github.com/samsalog/samsa/offsets/sqloffsets/sqlservice"
@@ -275,7 +276,7 @@ func (l *life) count(table string, args ...any) (n int) {
 // expire deletes all records, as retention would, and waits until the handlers have noticed.
 func (l *life) expire() {
 	for _, topic := range []string{"payments", "receipts"} {
-		for _, part := range l.cluster.Client().Topic(topic).Partitions() {
+		for _, part := range unexported.KnownPartitions(l.cluster.Client(), topic) {
 			_, end, err := part.Bounds(l.ctx)
 			require.NoError(l, err)
 			_, err = part.DeleteBefore(l.ctx, end.Offset)

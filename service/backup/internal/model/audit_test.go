@@ -78,7 +78,7 @@ func (w *world) checkDrill(p point, s *site, changed []backup.RestoredTopic) {
 			w.compare(c, got, p.lastKept.at)
 		}
 	}
-	if w.tableIsState() && slices.Contains(client.Topics(), tableTopic) { // it may have been renamed
+	if w.tableIsState() && slices.Contains(unexported.KnownTopics(client), tableTopic) { // it may have been renamed
 		w.check("lookup", w.checkLookup(client, tableTopic, got.topics[tableTopic].log(0)))
 	}
 	if err := w.checkTellers(client); err != nil {

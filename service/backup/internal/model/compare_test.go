@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -34,7 +35,7 @@ func (w *world) readLogAndID(client *samsa.Client, topic string, p int) (l logSt
 // readCluster returns the records that a cluster has. The topics in changed appear under their archived names and IDs.
 func (w *world) readCluster(at *site, client *samsa.Client, changed []backup.RestoredTopic) *state {
 	s := &state{from: at.opened, topics: make(map[string]topicState), commit: -1}
-	for _, name := range client.Topics() {
+	for _, name := range unexported.KnownTopics(client) {
 		restored := backup.RestoredTopic{ArchivedName: name}
 		if i := slices.IndexFunc(changed, func(t backup.RestoredTopic) bool { return t.Name == name }); i >= 0 {
 			restored = changed[i]
@@ -43,7 +44,7 @@ func (w *world) readCluster(at *site, client *samsa.Client, changed []backup.Res
 			continue
 		}
 		var t topicState
-		for p := range client.Topic(name).Partitions() {
+		for p := range unexported.KnownPartitions(client, name) {
 			l, id := w.readLogAndID(client, name, p)
 			if t.id, t.logs = id, append(t.logs, l); id == restored.ID {
 				t.id = restored.ArchivedID

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -80,7 +81,7 @@ func (w *world) startHandler() {
 }
 
 func (w *world) letters(client *samsa.Client) (all []handle.Letter) {
-	if !slices.Contains(client.Topics(), deadTopic) {
+	if !slices.Contains(unexported.KnownTopics(client), deadTopic) {
 		return nil
 	}
 	for l, err := range handle.Letters(w.ctx, client, jobGroup) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // Each teller consumes the payments in a group of its own. In one transaction, it commits its position n,
@@ -100,7 +101,7 @@ func (w *world) transact() {
 
 // checkTellers verifies that a restored cluster has each transaction entirely or not at all.
 func (w *world) checkTellers(client *samsa.Client) error {
-	if !slices.Contains(client.Topics(), creditsTopic) {
+	if !slices.Contains(unexported.KnownTopics(client), creditsTopic) {
 		return nil
 	}
 	sum := 0

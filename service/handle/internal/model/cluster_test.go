@@ -17,6 +17,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/service/handle"
@@ -160,7 +161,7 @@ func (c *cluster) produce(recs ...samsa.Record) {
 
 // output returns the committed records of "out", partition by partition.
 func (c *cluster) output() (recs []samsa.Record) {
-	for _, p := range c.broker.Client().Topic("out").Partitions() {
+	for _, p := range unexported.KnownPartitions(c.broker.Client(), "out") {
 		for rec, err := range p.Range(c.t.Context(), 0, -1) {
 			require.NoError(c.t, err)
 			recs = append(recs, rec)

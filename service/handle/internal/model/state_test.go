@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/keystate"
 )
@@ -45,11 +46,11 @@ func (m *model) runWithState() {
 		time.Sleep(m.upTo(10 * time.Second))
 		switch client := m.broker.Client(); m.rand.IntN(8) {
 		case 0:
-			require.NoError(m.t, client.AddPartitions(m.t.Context(), "in", len(client.Topic("in").Partitions())+1))
+			require.NoError(m.t, client.AddPartitions(m.t.Context(), "in", len(unexported.KnownPartitions(client, "in"))+1))
 		case 1, 2, 3:
 			m.sendBack()
 		case 4:
-			if n := len(client.Topic(histories.Name).Partitions()); n > 0 {
+			if n := len(unexported.KnownPartitions(client, histories.Name)); n > 0 {
 				require.NoError(m.t, client.AddPartitions(m.t.Context(), histories.Name, n+1))
 			}
 		case 5:
@@ -68,7 +69,7 @@ func (m *model) runWithState() {
 
 func (m *model) addMisplacedInputs() {
 	client := m.broker.Client()
-	partitions := len(client.Topic("in").Partitions())
+	partitions := len(unexported.KnownPartitions(client, "in"))
 	var recs []samsa.Record
 	m.mu.Lock()
 	for range inputsPerRound / 5 {

@@ -57,7 +57,7 @@ func TestCommandsRestoreBackupThatOutlivedServerRestart(t *testing.T) {
 	store, err := openArchive(url)
 	require.NoError(t, err)
 
-	broker, err := samsa.Open(ctx, samsa.Config{})
+	broker, err := samsa.Open(ctx, samsa.Config{InMemory: true})
 	require.NoError(t, err)
 	defer broker.Close()
 	require.NoError(t, broker.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}))
