@@ -98,6 +98,11 @@ type ReplicaStatus struct {
 	// Undecided is HighWatermark minus PartitionInfo.Stable. Only a leader reports it.
 	Transactional bool   `json:",omitempty"`
 	Undecided     Offset `json:",omitempty"`
+
+	// HeldBytes is the size of the records that the default retention, or a lack of memory, would have
+	// deleted if group HeldBy had handled them. Only a leader reports it.
+	HeldBytes int64  `json:",omitempty"`
+	HeldBy    string `json:",omitempty"`
 }
 
 // BrokerStatus asks one broker for its vote, its disk, its certificate, the status of backups,
@@ -134,7 +139,7 @@ func (c *Client) BrokerStatus(ctx context.Context, id BrokerID) (BrokerStatus, e
 			s.Replicas = append(s.Replicas, ReplicaStatus{
 				TopicPartition: TopicPartition{Topic: t.Config.Name, Partition: r.ID.Partition},
 				Leader:         r.Leads, Bytes: r.Bytes, Start: r.Start, HighWatermark: r.HighWatermark, End: r.End, Damage: r.Damage,
-				Transactional: r.Transactional, Undecided: r.Undecided,
+				Transactional: r.Transactional, Undecided: r.Undecided, HeldBytes: r.HeldBytes, HeldBy: r.HeldBy,
 			})
 		}
 	}

@@ -131,6 +131,9 @@ type (
 		Unstarted []partition.ID
 		// StartTime is the earliest HeartbeatRequest.StartTime of the members, or of the last ones.
 		StartTime int64
+		// Subscription has the topics and patterns of a stopped group's last members. It is empty if
+		// they are unknown. Only Service.Describe sets it.
+		Subscription []string
 	}
 	// MemberInfo describes a member for operators.
 	MemberInfo struct {
@@ -367,6 +370,9 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 	if m.Info.StartTime != 0 {
 		w.Field(10, func(w *wire.Writer) { w.Int64(m.Info.StartTime) })
 	}
+	if len(m.Info.Subscription) > 0 {
+		w.Field(11, func(w *wire.Writer) { encodeStrings(w, m.Info.Subscription) })
+	}
 }
 
 // DecodeDescribeResponse decodes a whole message.
@@ -408,6 +414,8 @@ func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 			m.Info.Unstarted = partition.DecodeIDs(r, maxListLength)
 		case 10:
 			m.Info.StartTime = r.Int64()
+		case 11:
+			m.Info.Subscription = decodeStrings(r, maxTopics)
 		}
 	})
 	return m, err

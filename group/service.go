@@ -331,6 +331,7 @@ func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
 		t.sequencer.Reply(token, errorResponse(partition.UnknownGroup))
 	})
 	d.Info.Unstarted = s.unstartedPartitions(&d.Info, d.dormant)
+	d.Info.Subscription = d.dormant.entries()
 	return d.DescribeResponse
 }
 

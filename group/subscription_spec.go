@@ -40,6 +40,22 @@ func (a subscriptionSpec) equal(b subscriptionSpec) bool {
 	return a.startTime == b.startTime && slices.Equal(a.patterns, b.patterns) && slices.Equal(a.named, b.named)
 }
 
+// entries returns the patterns and the names, or nil if maxPatternBytes may have cut some off.
+func (a subscriptionSpec) entries() []string {
+	entries := slices.Clone(a.patterns)
+	bytes := len(a.named) * len(partition.UUID{})
+	for _, t := range a.named {
+		entries = append(entries, t.name)
+	}
+	for _, entry := range entries {
+		bytes += listEntryBytes + len(entry)
+	}
+	if bytes+listEntryBytes+MaxName+len(partition.UUID{}) > maxPatternBytes {
+		return nil
+	}
+	return entries
+}
+
 // subscriptionSpecRecord stores the subscription spec of a group, unless that is zero. Releases up to 0.7.0 skip it, so
 // it names the EpochRecord for which it holds, and is discarded if they have replaced that.
 type subscriptionSpecRecord struct {

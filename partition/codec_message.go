@@ -82,7 +82,13 @@ func (m *ProduceResponse) Encode(w *wire.Writer) {
 	w.Int32(int32(m.Leader))
 	encodeInt64Field(w, 1, int64(m.Start))
 	encodeInt64Field(w, 2, m.AppendTime)
+	if reason := m.Reason; reason != "" {
+		w.Field(3, func(w *wire.Writer) { w.String(reason) })
+	}
 }
+
+// MaxReasonBytes limits ProduceResponse.Reason.
+const MaxReasonBytes = 2 << 10
 
 // encodeInt64Field appends an optional field unless v is 0. Unlike [wire.Writer.Field], it does not
 // allocate.
@@ -124,6 +130,8 @@ func (d *decoder) readProduceResponse() (ProduceResponse, error) {
 			m.Start = log.Offset(r.Int64())
 		case 2:
 			m.AppendTime = r.Int64()
+		case 3:
+			m.Reason = r.String(MaxReasonBytes)
 		}
 	})
 	return m, err

@@ -94,14 +94,17 @@ type TopicConfig struct {
 	// Retention, or within a minute if that is longer. Retention does not apply to the committed
 	// offsets of consumer groups, which are kept as long as the topic exists.
 	//
-	// Zero means 7 days, or forever with KeyHistory. -1 means forever.
+	// Zero means 7 days, or forever with KeyHistory. -1 means forever. A record also outlasts those
+	// 7 days until its handlers, processes and share groups have finished it. Exactly 7 days counts as
+	// that default, so choose another value if records must be erased on time.
 	Retention time.Duration
 
 	// RetentionBytes limits the size of each partition (retention.bytes). The oldest segments are
 	// deleted as long as at least this many bytes remain, so a partition can be somewhat larger.
 	//
 	// Zero means no limit, except on an in-memory broker and without KeyHistory, where it means
-	// 256 MiB, or less if the broker's memory is full. -1 means no limit.
+	// 256 MiB, or less if the broker's memory is full. That value waits for handlers there, like the
+	// default Retention. -1 means no limit.
 	RetentionBytes int64
 
 	// SegmentBytes is the size at which a partition starts a new segment file (segment.bytes), from
@@ -236,6 +239,10 @@ func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	c.Compact = c.Compact || c.CompactAndDelete
 	return c
 }
+
+// HasDefaultRetention reports whether Retention is seven days, which makes it wait for handlers. Only
+// the value is stored, so a topic that explicitly set seven days also counts.
+func (c TopicConfig) HasDefaultRetention() bool { return c.Retention == defaultRetention }
 
 // HasDefaultSize reports whether the topic is not compacted and RetentionBytes is 256 MiB, the
 // default on in-memory brokers. Such a topic retains less when a broker's memory is full. Only the

@@ -59,6 +59,9 @@ type (
 		// epoch. Both are set only with OK, and are 0 from a broker of an earlier release.
 		Start      log.Offset
 		AppendTime int64
+
+		// Reason may say what fills the disk. It is set only with DiskFull.
+		Reason string
 	}
 
 	// ReadRequest fetches committed records from partitions that have the same leader. The broker

@@ -2,18 +2,21 @@ package samsatest
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/partition"
 )
 
 // RunCleanup applies a topic's retention and compaction now, as if the time after had passed, and
 // includes the active segments. With an after of 0, a compacted topic keeps the latest record or
-// tombstone of each key. With a week, a topic with the default Retention loses all its records.
+// tombstone of each key. With a week, a topic with the default Retention loses all records that no
+// handler still needs.
 //
 // Retention goes record by record, by Record.Time and by the size of keys, values and headers. A
 // broker is less exact: it deletes whole segments, and also counts from the records' arrival.
@@ -33,12 +36,26 @@ func (c *Cluster) RunCleanup(t testing.TB, topic string, after time.Duration) {
 			table.AdvanceClock(after)
 		}
 	}
+	var positions group.Positions
+	if found.Config.HasDefaultRetention() {
+		k.poll(func() (err error) {
+			positions, err = routerOf(k.client).SlowestPositions(k.ctx, func(id partition.ID) (samsa.Offset, bool) {
+				return math.MaxInt64, id.Topic == found.ID
+			})
+			return err
+		})
+	}
 	for n := range samsa.PartitionID(len(found.Partitions)) {
+		id := partition.ID{Topic: found.ID, Partition: n}
+		needed := samsa.Offset(math.MaxInt64)
+		if position, ok := positions.Unhandled[id]; ok {
+			needed = position.Offset
+		}
 		if found.Config.Compact {
-			k.poll(func() error { return k.compact(topic, partition.ID{Topic: found.ID, Partition: n}, after) })
+			k.poll(func() error { return k.compact(topic, id, after) })
 		}
 		if !found.Config.Compact || found.Config.CompactAndDelete {
-			k.poll(func() error { return k.applyRetention(found.Config, n, time.Now().Add(after)) })
+			k.poll(func() error { return k.applyRetention(found.Config, n, time.Now().Add(after), needed) })
 		}
 	}
 }
@@ -62,9 +79,10 @@ func (k *call) compact(topic string, id partition.ID, after time.Duration) error
 	return nil
 }
 
-func (k *call) applyRetention(cfg samsa.TopicConfig, n samsa.PartitionID, now time.Time) error {
+// applyRetention lets no record from the offset needed on expire by age.
+func (k *call) applyRetention(cfg samsa.TopicConfig, n samsa.PartitionID, now time.Time, needed samsa.Offset) error {
 	recs, err := readPartition(k.ctx, k.client, cfg.Name, n)
-	if expired := countExpired(cfg, recs, now); expired > 0 {
+	if expired := countExpired(cfg, recs, now, needed); expired > 0 {
 		_, err = k.client.Topic(cfg.Name).Partition(n).DeleteBefore(k.ctx, recs[expired-1].Offset+1)
 	}
 	return err
@@ -72,8 +90,8 @@ func (k *call) applyRetention(cfg samsa.TopicConfig, n samsa.PartitionID, now ti
 
 // countExpired returns the number of records at the start of a partition that exceed a retention
 // limit. Like a broker, it keeps at least RetentionBytes.
-func countExpired(cfg samsa.TopicConfig, recs []samsa.Record, now time.Time) (n int) {
-	for cfg.Retention > 0 && n < len(recs) && now.Sub(recs[n].Time) >= cfg.Retention {
+func countExpired(cfg samsa.TopicConfig, recs []samsa.Record, now time.Time, needed samsa.Offset) (n int) {
+	for cfg.Retention > 0 && n < len(recs) && recs[n].Offset < needed && now.Sub(recs[n].Time) >= cfg.Retention {
 		n++
 	}
 	kept := int64(0)

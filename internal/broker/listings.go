@@ -61,6 +61,7 @@ func filterGroup(a *authorizer, _ group.DescribeRequest, resp group.DescribeResp
 	info := &resp.Info
 	info.Commits, info.Members = without(info.Commits, a.hidesCommit), slices.Clone(info.Members)
 	info.Unstarted = without(info.Unstarted, a.hidesPartition)
+	info.Subscription = without(info.Subscription, a.hidesTopic)
 	for i := range info.Members {
 		m := &info.Members[i]
 		if slices.ContainsFunc(m.Topics, a.hidesTopic) {

@@ -31,7 +31,7 @@ func (r *Router) Subscriptions(ctx context.Context) ([]Subscription, error) {
 		return ofScheduler
 	})
 	all := make([]Subscription, len(names))
-	parallel.ForEach(len(names), maxConcurrentGroupDescriptions, func(i int) {
+	parallel.ForEach(len(names), parallel.MaxRequests, func(i int) {
 		info, err := r.DescribeGroup(ctx, names[i])
 		all[i] = Subscription{Group: names[i], Share: info.Share, Topics: r.topicsOf(info)}
 		// On Apache Kafka, a share group is listed, but unknown to the requests that describe groups.

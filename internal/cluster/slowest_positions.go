@@ -5,47 +5,87 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
-const maxConcurrentGroupDescriptions = 16
+// positionRequestTimeout bounds how long an unavailable coordinator delays a broker's cleanup. It
+// applies to each group, so that any number of them can be asked.
+const positionRequestTimeout = 5 * time.Second
 
-// SlowestPositions returns the lowest position of any group in each partition that a group reads.
-func (r *Router) SlowestPositions(ctx context.Context) (map[partition.ID]log.Offset, error) {
-	names, err := r.GroupNames(ctx)
+// SlowestPositions describes each group once, and returns the lowest positions. logEnd returns the
+// present end of a partition's log, or false if the caller needs no unhandled offset for it.
+func (r *Router) SlowestPositions(ctx context.Context, logEnd func(partition.ID) (log.Offset, bool)) (group.Positions, error) {
+	listCtx, cancel := context.WithTimeout(ctx, positionRequestTimeout)
+	defer cancel()
+	names, err := r.GroupNames(listCtx)
 	if err != nil {
-		return nil, err
+		return group.Positions{}, err
 	}
-	infos, errs := make([]group.Info, len(names)), make([]error, len(names))
-	var workers sync.WaitGroup
-	for first := range min(len(names), maxConcurrentGroupDescriptions) {
-		workers.Go(func() {
-			for i := first; i < len(names); i += maxConcurrentGroupDescriptions {
-				infos[i], errs[i] = r.DescribeGroup(ctx, names[i])
-			}
-		})
-	}
-	workers.Wait()
-	slowest := make(map[partition.ID]log.Offset)
-	for i, info := range infos {
-		if err := errs[i]; err != nil && !errors.Is(err, partition.UnknownGroup) {
-			return nil, fmt.Errorf("group %q: %w", names[i], err)
+	var mu sync.Mutex
+	slowest := group.Positions{Unread: make(map[partition.ID]log.Offset), Unhandled: make(map[partition.ID]group.Position)}
+	err = parallel.Do(ctx, names, func(ctx context.Context, name string) error {
+		unread, unhandled, err := r.positionsOf(ctx, name, logEnd)
+		if err != nil {
+			return fmt.Errorf("group %q: %w", name, err)
 		}
-		for id, position := range r.positionsOf(info) {
-			if other, ok := slowest[id]; !ok || position < other {
-				slowest[id] = position
+		mu.Lock()
+		defer mu.Unlock()
+		for id, offset := range unread {
+			if other, ok := slowest.Unread[id]; !ok || offset < other {
+				slowest.Unread[id] = offset
 			}
 		}
-	}
-	return slowest, nil
+		for id, offset := range unhandled {
+			other, ok := slowest.Unhandled[id]
+			winsTie := offset == other.Offset && name < other.Group
+			if !ok || offset < other.Offset || winsTie {
+				slowest.Unhandled[id] = group.Position{Group: name, Offset: offset}
+			}
+		}
+		return nil
+	})
+	return slowest, err
 }
 
-// positionsOf returns a group's position in each partition of the topics that it has commits for or
+// positionsOf returns one group's share of [group.Positions].
+func (r *Router) positionsOf(ctx context.Context, name string, logEnd func(partition.ID) (log.Offset, bool)) (unread, unhandled map[partition.ID]log.Offset, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, positionRequestTimeout)
+	defer cancel()
+	info, err := r.DescribeGroup(ctx, name)
+	if errors.Is(err, partition.UnknownGroup) { // deleted since it was listed
+		return nil, nil, nil
+	} else if err != nil {
+		return nil, nil, err
+	}
+	unhandled = make(map[partition.ID]log.Offset)
+	for id, first := range info.FirstUnhandled(r.View) {
+		end, wanted := logEnd(id)
+		if !wanted {
+			continue
+		}
+		t, _ := r.View.TopicByID(id.Topic)
+		offset := r.GroupPosition(ctx, id, first.Offset, info.StartTime)
+		// After an unclean election, the group returns to the first record that has replaced a lost one.
+		offset, err = r.ValidateOffset(ctx, t.Config.Name, id, offset, first.Epoch)
+		if err != nil {
+			return nil, nil, err
+		}
+		if first.Offset > end && offset > end { // the group starts over
+			offset = 0
+		}
+		unhandled[id] = offset
+	}
+	return r.unreadOffsets(info), unhandled, nil
+}
+
+// unreadOffsets returns a group's position in each partition of the topics that it has commits for or
 // subscribes to. Without a commit, that is 0.
-func (r *Router) positionsOf(info group.Info) map[partition.ID]log.Offset {
+func (r *Router) unreadOffsets(info group.Info) map[partition.ID]log.Offset {
 	positions := make(map[partition.ID]log.Offset)
 	addTopic := func(t partition.Topic, exists bool) {
 		if _, added := positions[partition.ID{Topic: t.ID}]; exists && !added {

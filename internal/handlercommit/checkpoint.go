@@ -1,6 +1,7 @@
 package handlercommit
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"math"
 
@@ -34,6 +35,12 @@ const (
 	checkpointHeaderBytes = 4 + 8                // Log and Owner
 	maxUnixSeconds        = math.MaxInt64 / 1000 // callers convert the times to milliseconds
 )
+
+// Fingerprint returns the Checkpoint.Log for the wait topic with the given ID.
+func Fingerprint(topicID [16]byte) uint32 {
+	sum := sha256.Sum256(topicID[:])
+	return binary.BigEndian.Uint32(sum[:])
+}
 
 // Encode returns the binary form of c: Log and Owner in big-endian order, and the other fields as varints.
 func (c *Checkpoint) Encode() []byte {

@@ -23,6 +23,17 @@ func HasReadAhead(metadata string) bool {
 	return len(parts.numbers) > 0 && parts.numbers[0] != 0
 }
 
+// FirstNeededOffset returns the first offset of a partition that the author of a commit still needs.
+// A handler's commit stays behind the jobs that have a copy in its wait topic, but those count only if
+// that topic has been lost. waitTopicID is its present ID, or zero.
+func FirstNeededOffset(metadata string, committed log.Offset, waitTopicID [16]byte) log.Offset {
+	s, ok := Parse(metadata, committed)
+	if !ok || s.Checkpoint == nil || s.Checkpoint.Log != Fingerprint(waitTopicID) {
+		return committed
+	}
+	return s.WithoutJobs().FirstUnfinishedOffset()
+}
+
 // CountUnfinished returns the number of records that a handler has read and not finished, with the jobs
 // in its wait log. It is 0 for the metadata of any other program. ok is false if the number is unknown,
 // because the metadata is a handler's, but is malformed.

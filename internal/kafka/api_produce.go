@@ -282,6 +282,9 @@ func (c *conn) completeWrite(ctx context.Context, w *partitionWrite) {
 	if w.batch = nil; w.result.Code != partition.OK {
 		c.listener.reportRejection(ctx, w, batch, w.result.Code)
 		c.warnIfKeysRejected(w)
+		if w.result.Reason != "" {
+			w.resp.ErrorMessage = new(w.result.Reason)
+		}
 		return
 	}
 	w.resp.BaseOffset, w.resp.LogStartOffset = int64(w.result.First), int64(w.result.Start)

@@ -2,6 +2,7 @@ package multiproduce
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -117,6 +118,13 @@ func (m *Response) Encode(w *wire.Writer) {
 		w.Int64(result.AppendTime)
 		w.String(result.Denial[:min(len(result.Denial), maxDenialBytes)])
 	}
+	if slices.ContainsFunc(m.Results, func(r Result) bool { return r.Reason != "" }) {
+		w.Field(1, func(w *wire.Writer) {
+			for i := range m.Results {
+				w.String(m.Results[i].Reason)
+			}
+		})
+	}
 }
 
 // DecodeResponse is the inverse of Encode.
@@ -137,5 +145,12 @@ func DecodeResponse(head []byte) (Response, error) {
 			Denial: r.String(maxDenialBytes),
 		}
 	})
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			for i := range m.Results {
+				m.Results[i].Reason = r.String(partition.MaxReasonBytes)
+			}
+		}
+	})
+	return m, err
 }

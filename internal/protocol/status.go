@@ -57,6 +57,7 @@ const (
 	statusDamageFieldTag       = 7
 	statusLimitsFieldTag       = 8
 	statusUnreachableFieldTag  = 9
+	statusHoldsFieldTag        = 10
 )
 
 // ReplicaStatus describes one replica in a [BrokerStatusResponse].
@@ -70,6 +71,9 @@ type ReplicaStatus struct {
 	// Older releases omit these fields.
 	Transactional bool       // the log may have markers or aborted batches
 	Undecided     log.Offset // HighWatermark minus the stable offset; 0 unless Leads is set
+
+	HeldBy    string // the group for which expired records are kept; empty unless Leads is set
+	HeldBytes int64
 }
 
 // minReplicaStatusSize is the encoded size of a ReplicaStatus without damage.
@@ -136,6 +140,14 @@ func (m *BrokerStatusResponse) Encode(w *wire.Writer) {
 			}
 		})
 	}
+	if slices.ContainsFunc(m.Replicas, func(r ReplicaStatus) bool { return r.HeldBy != "" }) {
+		w.Field(statusHoldsFieldTag, func(w *wire.Writer) {
+			for _, r := range m.Replicas {
+				w.String(r.HeldBy)
+				w.Int64(r.HeldBytes)
+			}
+		})
+	}
 }
 
 func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
@@ -168,6 +180,11 @@ func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
 			readID := func() partition.BrokerID { return partition.BrokerID(content.Int32()) }
 			m.Unreachable = wire.List(content, unlimited, 4, readID)
 			m.Stalled = wire.List(content, unlimited, 4, readID)
+		case statusHoldsFieldTag:
+			for i := range m.Replicas {
+				m.Replicas[i].HeldBy = content.String(unlimited)
+				m.Replicas[i].HeldBytes = content.Int64()
+			}
 		case statusBackupsFieldTag:
 			m.Backups = readBackupStatuses(content)
 		case statusTransactionsFieldTag:

@@ -28,6 +28,15 @@ func Classify(c partition.TopicConfig, exists func(name string) bool) (owner str
 	return owner, role
 }
 
+// IsApplicationTopic reports whether a topic belongs to the application, and not to Samsa.
+func IsApplicationTopic(c partition.TopicConfig, metadata Finder) bool {
+	_, role := Classify(c, func(name string) bool {
+		_, exists := metadata.Topic(name)
+		return exists
+	})
+	return role == Application && !IsInternal(c.Name)
+}
+
 // HoldsDeadLetters reports whether the dead letters of an existing group can be read from a topic.
 // Unlike [Classify], it needs no second topic as evidence, so that no dead letter is overlooked.
 func HoldsDeadLetters(group string, c partition.TopicConfig) bool {

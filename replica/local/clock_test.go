@@ -26,7 +26,7 @@ func TestFutureTimestampDelaysCleanupOnlyAsLongAsTheTopicAllows(t *testing.T) {
 		c.High.Store(2)
 		c.SetTopicConfig(partition.TopicConfig{Compact: true, MinCompactionLag: time.Hour, MaxTimestampAhead: test.ahead})
 		require.Equal(t, test.want, c.PrepareCompaction(stored.Add(test.age), false).UpTo, "%+v", test)
-		c.Retain(stored.Add(test.age), partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: test.ahead})
+		c.Retain(stored.Add(test.age), partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: test.ahead}, Bounds{})
 		require.Equal(t, test.want, c.Log.Start(), "%+v", test)
 	}
 }
@@ -64,7 +64,7 @@ func TestTimestampsAgeByRunningTimeUnlessTheTopicAllowsDistantOnes(t *testing.T)
 		h := attachTimeline(c, testNow)
 		h.line.Advance(0, testNow.Add(-24*time.Hour))
 		h.run(90 * time.Minute)
-		c.Retain(h.line.Wall, partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: ahead})
+		c.Retain(h.line.Wall, partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: ahead}, Bounds{})
 		require.Equal(t, want, c.Log.Start(), "up to %v ahead", ahead)
 	}
 }
@@ -99,7 +99,7 @@ func TestRetainSparesUnreadRecordsThatExpiredDuringAStop(t *testing.T) {
 			c.High.Store(int64(test.high))
 			require.NoError(t, c.Trim(test.deleted))
 
-			c.Retain(h.line.Wall, hourlyTopic)
+			c.Retain(h.line.Wall, hourlyTopic, Bounds{})
 			require.Equal(t, test.want, c.Log.Start())
 			require.Equal(t, test.polls, h.polls)
 		})

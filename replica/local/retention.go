@@ -21,10 +21,17 @@ func RetentionTime(t partition.TopicConfig) time.Duration {
 	return max(t.Retention, 0)
 }
 
+// A Bound is asked before the records below upTo are deleted. It returns the offset from which they
+// must stay, or upTo. It may block.
+type Bound func(upTo log.Offset) log.Offset
+
+// Bounds has the bounds of a topic's limits on age and size. A limit whose bound is nil always applies.
+type Bounds struct{ Age, Size Bound }
+
 // Retain deletes the segments below the stable offset that exceed the topic's retention limits. The
 // replica must be the leader, because followers adopt their leader's log start. Retain runs off the
 // owner goroutine.
-func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
+func (c *Replica) Retain(now time.Time, t partition.TopicConfig, bounds Bounds) {
 	p, stable := retention.PolicyOf(t), c.StableOffset()
 	at, allowance := c.clock().Timeline(now), retention.TimestampAllowance(t)
 	l := c.lockRetentionState()
@@ -36,16 +43,16 @@ func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
 	}
 	l.unlock()
 	if old = c.spareUnreadRecords(at.Gaps, p.MaxAge, old); min(old, overdue) > c.Log.Start() {
-		c.deleteExpiredSegments(endOfTime, log.Retention{Age: p.MaxAge}, min(old, overdue))
+		c.deleteExpiredSegments(endOfTime, log.Retention{Age: p.MaxAge}, min(old, overdue), bounds.Age)
 	}
 	if old > max(overdue, c.Log.Start()) {
-		c.deleteExpiredSegments(timestampTime(at.Reading, p.MaxAge, allowance), log.Retention{Age: p.MaxAge}, old)
+		c.deleteExpiredSegments(timestampTime(at.Reading, p.MaxAge, allowance), log.Retention{Age: p.MaxAge}, old, bounds.Age)
 	}
 	if p.MaxBytes > 0 {
 		if uncommitted, err := c.Log.SizeFrom(c.HighWatermark()); err != nil {
 			c.host.Keeps("retention", err)
 		} else {
-			c.deleteExpiredSegments(now, log.Retention{Bytes: p.SizeLimit(uncommitted)}, stable)
+			c.deleteExpiredSegments(now, log.Retention{Bytes: p.SizeLimit(uncommitted)}, stable, bounds.Size)
 		}
 	}
 	_ = c.Trim(c.Log.Start()) // removes a segment that was still active when its records were deleted
@@ -54,20 +61,27 @@ func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
 // DeleteExpiredPreUpgradeSegments removes the segments that are kept only because of an upgrade, and that the earlier
 // release would have deleted by now: full segments whose timestamps have expired. It is for a
 // leader whose disk is nearly full, and reports whether it removed any.
-func (c *Replica) DeleteExpiredPreUpgradeSegments(now time.Time, t partition.TopicConfig) bool {
+func (c *Replica) DeleteExpiredPreUpgradeSegments(now time.Time, t partition.TopicConfig, bounds Bounds) bool {
 	start := c.Log.Start()
 	l := c.lockRetentionState()
 	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, c.StableOffset()) // excludes the segment that was active
 	l.unlock()
 	if upTo > start {
-		c.deleteExpiredSegments(c.clock().Timeline(now).Trusted, log.Retention{Age: RetentionTime(t)}, upTo)
+		c.deleteExpiredSegments(c.clock().Timeline(now).Trusted, log.Retention{Age: RetentionTime(t)}, upTo, bounds.Age)
 	}
 	return c.Log.Start() > start
 }
 
 // deleteExpiredSegments deletes the segments below upTo that exceed the limits in keep.
-func (c *Replica) deleteExpiredSegments(now time.Time, keep log.Retention, upTo log.Offset) {
+func (c *Replica) deleteExpiredSegments(now time.Time, keep log.Retention, upTo log.Offset, bound Bound) {
 	start, roll, err := c.Log.Expired(now, keep, upTo)
+	if err == nil && bound != nil && (roll || start > c.Log.Start()) {
+		if !roll {
+			upTo = start
+		}
+		upTo = bound(upTo)
+		start, roll, err = c.Log.Expired(now, keep, upTo)
+	}
 	if err == nil && roll && c.host.Roll() {
 		start, _, err = c.Log.Expired(now, keep, upTo)
 	}

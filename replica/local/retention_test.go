@@ -128,7 +128,7 @@ func TestRetainDeletesCommittedSegmentsBeyondTheLimits(t *testing.T) {
 			f.replica.SetMetadataLevel(currentLevel, test.upgraded)
 			c := f.lead(stored)
 			c.High.Store(3 - test.uncommitted)
-			c.Retain(stored.Add(test.age), test.topic)
+			c.Retain(stored.Add(test.age), test.topic, Bounds{})
 			require.Equal(t, test.want, f.segmentBases())
 		})
 	}
@@ -141,7 +141,7 @@ func TestRetainIgnoresFutureTimestampsOnlyOfRecordsPastTheAllowance(t *testing.T
 	f.appendBatch(1)
 	c.TrackRecordStorageTimes(stored.Add(time.Minute))
 	c.High.Store(2)
-	c.Retain(stored.Add(hourlyTopic.Retention+partition.MaxAhead), hourlyTopic)
+	c.Retain(stored.Add(hourlyTopic.Retention+partition.MaxAhead), hourlyTopic, Bounds{})
 	require.Equal(t, []log.Offset{1}, f.segmentBases())
 }
 
@@ -149,10 +149,10 @@ func TestRetainRemovesActiveSegmentWhoseRecordsAreDeleted(t *testing.T) {
 	f := newRetentionFixture(t, 2)
 	c := f.lead(testNow)
 	require.NoError(t, c.Log.DeleteBefore(2))
-	c.Retain(testNow, hourlyTopic)
+	c.Retain(testNow, hourlyTopic, Bounds{})
 	require.Equal(t, []log.Offset{2}, f.segmentBases())
 	require.Equal(t, []string{"roll"}, f.takeCalls())
-	c.Retain(testNow, hourlyTopic)
+	c.Retain(testNow, hourlyTopic, Bounds{})
 	require.Empty(t, f.takeCalls(), "an empty segment is not rolled")
 }
 
@@ -175,16 +175,16 @@ func TestRetentionReadsSegmentsOnlyIfSomeMayHaveExpired(t *testing.T) {
 	f.appendBatch(1)
 	f.reopenWithUnreadableSegments()
 
-	c.Retain(testNow, hourlyTopic)
-	require.False(t, c.DeleteExpiredPreUpgradeSegments(testNow, hourlyTopic))
+	c.Retain(testNow, hourlyTopic, Bounds{})
+	require.False(t, c.DeleteExpiredPreUpgradeSegments(testNow, hourlyTopic, Bounds{}))
 	require.Empty(t, f.takeCalls())
-	c.Retain(testNow.Add(2*time.Hour), hourlyTopic)
+	c.Retain(testNow.Add(2*time.Hour), hourlyTopic, Bounds{})
 	require.Equal(t, []string{"retention failed"}, f.takeCalls())
-	c.Retain(testNow.Add(time.Hour), hourlyTopic)
+	c.Retain(testNow.Add(time.Hour), hourlyTopic, Bounds{})
 	require.Equal(t, []string{"retention failed"}, f.takeCalls(), "one attempt within the timestamp allowance too")
 
 	c.High.Store(0)
-	c.Retain(testNow.Add(2*time.Hour), hourlyTopic)
+	c.Retain(testNow.Add(2*time.Hour), hourlyTopic, Bounds{})
 	require.Empty(t, f.takeCalls(), "uncommitted records cannot expire")
 }
 
@@ -197,7 +197,7 @@ func TestRetentionReadsNoSegmentsOnceTheExpiredOnesAreDeleted(t *testing.T) {
 	}
 	require.NoError(t, c.Log.DeleteBefore(1))
 	f.reopenWithUnreadableSegments()
-	c.Retain(testNow.Add(time.Hour), hourlyTopic)
+	c.Retain(testNow.Add(time.Hour), hourlyTopic, Bounds{})
 	require.Empty(t, f.takeCalls())
 }
 
@@ -217,7 +217,7 @@ func TestFullPreUpgradeSegmentsCanExpireByTimestamp(t *testing.T) {
 		f.replica.SetMetadataLevel(currentLevel, test.upgraded)
 		c := f.lead(now)
 		c.High.Store(int64(test.high))
-		require.Equal(t, test.start > 0, c.DeleteExpiredPreUpgradeSegments(now, hourlyTopic), test.name)
+		require.Equal(t, test.start > 0, c.DeleteExpiredPreUpgradeSegments(now, hourlyTopic, Bounds{}), test.name)
 		require.Equal(t, test.start, c.Log.Start(), test.name)
 	}
 }

@@ -36,6 +36,7 @@ type logMaintainer struct {
 	*sharedNodeState
 	allReplicas    func() []*Replica // returns the current replicas, sorted by ID
 	diskSpace      *log.Space
+	eviction       *evictionState
 	tailCache      *log.Memory
 	initialCleanup *initialCleanup
 	startCount     uint64 // of the directory
@@ -138,6 +139,8 @@ func (j *logMaintainer) runRetentionLoop() {
 	j.runCleanupLoop(j.tickers.retention, j.initialCleanup.retentionDone, func() {
 		j.ensureKeyIndexes(j.allReplicas()...)
 		diskLow := sync.OnceValue(j.lacksSpace)
+		held := newHoldRound(groupPollInterval)
+		defer j.holds.retention.Store(&held.found)
 		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			now := time.Now()
 			r.TrackRecordStorageTimes(now)
@@ -149,12 +152,13 @@ func (j *logMaintainer) runRetentionLoop() {
 			if !r.Role().Leads {
 				return
 			}
-			r.Retain(now, topic)
+			bounds := held.boundsFor(r, topic)
+			r.Retain(now, topic, bounds)
 			if _, ok := r.UpgradeGracePeriodEnd(now); !ok {
 				return
 			}
 			j.tickers.retention.Request() // another program may fill the disk
-			if diskLow() && r.DeleteExpiredPreUpgradeSegments(now, topic) {
+			if diskLow() && r.DeleteExpiredPreUpgradeSegments(now, topic, bounds) {
 				j.logger.Warn("disk nearly full; expired records from before the upgrade deleted", "partition", r.name(), "below", r.Log.Start())
 			}
 		})
@@ -166,6 +170,9 @@ func (j *logMaintainer) runRetentionLoop() {
 func (j *logMaintainer) runCompactionLoop() {
 	j.runCleanupLoop(j.tickers.compaction, j.initialCleanup.compactionDone, func() {
 		j.resizeReserve()
+		if j.holds.eviction.Load() != nil { // the handlers may have caught up after the last send
+			j.evictRecords()
+		}
 		if j.cfg.InMemory && j.diskSpace.Shortage() > 0 {
 			j.reclaimObsoleteRecords(0) // otherwise only produce requests do this, and a broker that only follows gets none
 			j.tickers.compaction.Request()

@@ -54,6 +54,7 @@ type sharedNodeState struct {
 	pollQueues pollQueues
 	timekeeper *timekeeper
 	groups     groupPositions
+	holds      holds
 
 	idleState
 }

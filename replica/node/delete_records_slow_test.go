@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/local"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -29,7 +30,7 @@ func TestFollowersDoNotPollWhileSegmentsAreRemoved(t *testing.T) {
 		"inside a batch":  {deleteBefore(5), 5},
 		"between batches": {deleteBefore(4), 4},
 		"retention": {func(n *Node, id partition.ID) {
-			n.replica(id).Retain(time.Now(), partition.TopicConfig{RetentionBytes: 1})
+			n.replica(id).Retain(time.Now(), partition.TopicConfig{RetentionBytes: 1}, local.Bounds{})
 		}, 4},
 	} {
 		t.Run(name, func(t *testing.T) {

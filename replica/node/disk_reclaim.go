@@ -8,15 +8,17 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/diskspace"
 	"github.com/samsalog/samsa/replica/internal/retention"
+	"github.com/samsalog/samsa/replica/local"
 )
 
 // reclaimSegmentsIfDiskLow applies RetentionBytes within the oldest segment of each log, and frees the space
 // of the deleted records there. Followers adopt their leader's log start, so a leader also trims for them.
 func (j *logMaintainer) reclaimSegmentsIfDiskLow() {
 	diskLow := sync.OnceValue(j.lacksSpace)
+	held := newHoldRound(groupPollInterval)
 	j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 		if p := retention.PolicyOf(topic); p.MaxBytes > 0 && r.Role().Leads && (diskLow() || j.hasFullReplica(r.ID)) {
-			if start, err := r.startForSize(p); err != nil {
+			if start, err := r.startForSize(p, held.boundsFor(r, topic).Size); err != nil {
 				r.handleCleanupError("retention", err)
 			} else if start > r.Log.Start() {
 				_ = r.Trim(start) // Trim reports its own errors
@@ -30,12 +32,16 @@ func (j *logMaintainer) reclaimSegmentsIfDiskLow() {
 	})
 }
 
-func (r *Replica) startForSize(p retention.Policy) (log.Offset, error) {
+func (r *Replica) startForSize(p retention.Policy, bound local.Bound) (log.Offset, error) {
 	uncommitted, err := r.Log.SizeFrom(r.HighWatermark())
 	if err != nil {
 		return 0, err
 	}
-	return r.Log.StartForSize(p.SizeLimit(uncommitted), r.StableOffset())
+	start, err := r.Log.StartForSize(p.SizeLimit(uncommitted), r.StableOffset())
+	if err == nil && bound != nil && start > r.Log.Start() {
+		start = bound(start)
+	}
+	return start, err
 }
 
 func (j *logMaintainer) hasFullReplica(id partition.ID) bool {

@@ -2,18 +2,18 @@ package node
 
 import (
 	"math"
-	"sync"
 	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/retention"
+	"github.com/samsalog/samsa/replica/local"
 )
 
 // When an in-memory broker is nearly full, it first reclaims the records that retention and
 // compaction allow it to drop. If that is not enough, it evicts the oldest records of topics that
-// have the default size limit. If nothing can be evicted, it rejects records like a broker with a
-// full disk.
+// have the default size limit, up to the first one that a handler needs. If nothing can be evicted, it
+// rejects records like a broker with a full disk.
 
 const (
 	evictionBackoff         = 100 * time.Millisecond // after an attempt that found nothing to evict
@@ -24,8 +24,8 @@ const (
 type evictionState struct {
 	maxSegmentBytes int64 // limits the segment size, because only whole segments are evicted
 
-	mu       sync.Mutex // guards the fields below; producers wait for it while one of them evicts
-	failedAt time.Time  // when an attempt last found nothing to evict
+	lock     chan struct{} // semaphore: guards the fields below; producers wait for it while one of them evicts
+	failedAt time.Time     // when an attempt last found nothing to evict
 	warnedAt time.Time
 }
 
@@ -45,48 +45,88 @@ func storageBudget(cfg *Config) int64 {
 // evictRecordsIfMemoryFull deletes old records if an in-memory broker is nearly full. The caller
 // must not own any replica.
 func (n *Node) evictRecordsIfMemoryFull() {
-	if !n.cfg.InMemory || n.diskSpace.Shortage() == 0 {
-		return
+	if n.cfg.InMemory && n.diskSpace.Shortage() > 0 {
+		n.newLogMaintainer().evictRecords()
 	}
-	s := &n.eviction
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	bytes := n.diskSpace.Shortage() // another producer may have freed memory
-	if bytes == 0 || time.Since(s.failedAt) < evictionBackoff {
-		return
+}
+
+// evictRecords ends the shortage of an in-memory broker, as far as it can.
+func (j *logMaintainer) evictRecords() {
+	s := j.eviction
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
+	if j.diskSpace.Shortage() > 0 { // another producer may have freed memory
+		if time.Since(s.failedAt) < evictionBackoff {
+			return
+		}
+		// Waiting until a tenth of a log is new bounds the work of compaction per appended byte.
+		j.reclaimObsoleteRecords(0.1)
 	}
-	// Waiting until a tenth of a log is new bounds the work of compaction per appended byte.
-	n.newLogMaintainer().reclaimObsoleteRecords(0.1)
-	if bytes = n.diskSpace.Shortage(); bytes == 0 {
-		return
-	}
-	var replicas []*Replica
-	var logs []*log.Log
-	var upTo []log.Offset
-	for _, r := range n.allReplicas() {
-		topic, ok := n.TopicByID(r.ID.Topic)
-		if ok && topic.Config.HasDefaultSize() && r.Role().Leads && !r.Restoring() && !r.Lost.Load() {
-			replicas, logs, upTo = append(replicas, r), append(logs, r.Log), append(upTo, r.StableOffset())
+	held := newHoldRound(evictionBackoff)
+	if bytes := j.diskSpace.Shortage(); bytes > 0 {
+		deleted := j.deleteOldestSegments(bytes, held)
+		now := time.Now()
+		if !deleted {
+			s.failedAt = now
+		} else if now.Sub(s.warnedAt) >= evictionWarningInterval {
+			s.warnedAt = now
+			j.logger.Warn("memory filled up; oldest records deleted", "broker", j.self, "bytes", bytes)
 		}
 	}
-	deleted := false
-	for i, old := range log.Oldest(logs, upTo, bytes) {
+	if len(held.found) > 0 && j.diskSpace.Shortage() > 0 {
+		j.holds.eviction.Store(&held.found)
+	} else {
+		j.holds.eviction.Store(nil)
+	}
+}
+
+// deleteOldestSegments tries to free the given bytes, and reports whether it has deleted any.
+func (j *logMaintainer) deleteOldestSegments(bytes int64, held *holdRound) (deleted bool) {
+	var replicas []*Replica
+	var bounds []local.Bound
+	var logs []*log.Log
+	var upTo []log.Offset
+	for _, r := range j.allReplicas() {
+		topic, ok := j.TopicByID(r.ID.Topic)
+		if !ok || !topic.Config.HasDefaultSize() || !r.Role().Leads || r.Restoring() || r.Lost.Load() {
+			continue
+		}
+		replicas = append(replicas, r)
+		bounds = append(bounds, held.boundsFor(r, topic.Config).Size)
+		logs = append(logs, r.Log)
+		upTo = append(upTo, r.StableOffset())
+	}
+	limit := func(i int, offset log.Offset) log.Offset {
+		if bounds[i] == nil || offset <= logs[i].Start() {
+			return offset
+		}
+		return bounds[i](offset)
+	}
+	// One poll of the groups clears the oldest records for many evictions, but never the newest ones.
+	// So the whole logs are checked only if a handler needs some of the oldest.
+	oldest := log.Oldest(logs, upTo, bytes)
+	isNeeded := false
+	for i, old := range oldest {
+		isNeeded = isNeeded || limit(i, old.Below) < old.Below
+	}
+	if isNeeded {
+		for i := range upTo {
+			upTo[i] = limit(i, upTo[i])
+		}
+		oldest = log.Oldest(logs, upTo, bytes)
+	}
+	for i, old := range oldest {
 		if r := replicas[i]; old.Below > r.Log.Start() && (!old.Roll || r.rollSegment()) {
 			deleted = r.Trim(old.Below) == nil || deleted // Trim reports its own errors
 		}
 	}
-	now := time.Now()
-	if !deleted {
-		s.failedAt = now
-	} else if now.Sub(s.warnedAt) >= evictionWarningInterval {
-		s.warnedAt = now
-		n.logger.Warn("memory filled up; oldest records deleted", "broker", n.self, "bytes", bytes)
-	}
+	return deleted
 }
 
 // reclaimObsoleteRecords frees obsolete records without waiting for their segments to fill up or
 // age. It compacts the logs in which more than the fraction minDirty of the bytes is new.
 func (j *logMaintainer) reclaimObsoleteRecords(minDirty float64) {
+	held := newHoldRound(evictionBackoff)
 	j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 		var active log.SegmentInfo
 		if segments := r.Log.Segments(); len(segments) > 0 {
@@ -99,7 +139,7 @@ func (j *logMaintainer) reclaimObsoleteRecords(minDirty float64) {
 			r.Log.RollOnNextAppend(active.Base)
 		}
 		if r.Role().Leads {
-			r.Retain(time.Now(), topic)
+			r.Retain(time.Now(), topic, held.boundsFor(r, topic))
 		}
 	})
 }

@@ -186,7 +186,7 @@ func open(ctx context.Context, cfg Config, watch *latencyTrackingFS) (*Node, err
 		n.diskLatency = watch
 		n.fileLimit = log.NewFileLimit(cfg.OpenFiles)
 	}
-	n.eviction.maxSegmentBytes = max(budget/64, 64<<10)
+	n.eviction = evictionState{maxSegmentBytes: max(budget/64, 64<<10), lock: make(chan struct{}, 1)}
 	var err error
 	n.dir, err = watch.guard.open(datadir.Config{
 		Corrector: cfg.startupCorrector(),
@@ -272,7 +272,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) newLogMaintainer() *logMaintainer {
-	return &logMaintainer{n.sharedNodeState, n.allReplicas, n.diskSpace, n.tailCache, n.initialCleanup, n.dir.Life()}
+	return &logMaintainer{n.sharedNodeState, n.allReplicas, n.diskSpace, &n.eviction, n.tailCache, n.initialCleanup, n.dir.Life()}
 }
 
 // Close flushes and closes all logs, and unlocks the directory. It writes the clean-shutdown marker

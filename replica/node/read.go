@@ -240,7 +240,11 @@ func (n *Node) leaderReplica(ctx context.Context, id partition.ID, epoch log.Epo
 // broker knows.
 func (n *Node) produceError(id partition.ID, code partition.Code) partition.ProduceResponse {
 	epoch, leader := n.leaderOf(id)
-	return partition.ProduceResponse{Code: code, Epoch: epoch, Leader: leader}
+	resp := partition.ProduceResponse{Code: code, Epoch: epoch, Leader: leader}
+	if code == partition.DiskFull {
+		resp.Reason = n.holds.explain()
+	}
+	return resp
 }
 
 func (p *metadataCache) leaderOf(id partition.ID) (log.Epoch, partition.BrokerID) {

@@ -28,6 +28,9 @@ type ReplicaStatus struct {
 
 	Transactional bool       // the log may have markers or aborted batches
 	Undecided     log.Offset // HighWatermark minus the stable offset; 0 unless Leads is set
+
+	HeldBy    string // the group for which expired records are kept; empty unless Leads is set
+	HeldBytes int64
 }
 
 // storageStatusTimeout is how long StorageStatus waits for the disk.
@@ -52,8 +55,13 @@ func (n *Node) StorageStatus(ctx context.Context) StorageStatus {
 	if m := n.workers.counters.runningMeasurement.Load(); m != nil && logBytes == nil {
 		s.DiskWait = max(s.DiskWait, time.Since(m.startedAt))
 	}
+	held := n.holds.all()
 	for _, r := range n.allReplicas() {
 		status := r.status()
+		if status.Leads {
+			status.HeldBy = held[r.ID].group
+			status.HeldBytes = held[r.ID].bytes
+		}
 		if size, ok := logBytes[r.ID]; ok {
 			status.Bytes = size
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/local"
 	"github.com/samsalog/samsa/replica/roles"
 )
 
@@ -205,7 +206,7 @@ func (p *brokerProcess) runCleanup() {
 		case topic.Config.Compact:
 			c.compact()
 		case c.Role().Leads:
-			c.Retain(c.now().Add(p.broker.clockSkew), topic.Config)
+			c.Retain(c.now().Add(p.broker.clockSkew), topic.Config, local.Bounds{})
 		}
 		if p.dead {
 			return

@@ -126,8 +126,8 @@
 //
 // Run creates the topic "<group>.wait-<hash>" for a source topic when its records first have to wait.
 // If the client may not, Run logs a warning and keeps them in memory. 150 waiting records then stop
-// their partition, and the topic's Retention must be longer than their delays, which add up to 21
-// minutes by default. An expired record cannot be read again after a restart or rebalance; Run then
+// their partition, and any Retention but the default must be longer than their delays, which add up
+// to 21 minutes by default. An expired record cannot be read again after a restart or rebalance; Run then
 // logs the ERROR "open records expired" and counts the record in TopicStats.Expired.
 //
 // A restart also cuts the delay of [Later] to 24 days. To create the wait topic yourself, take its name

@@ -24,6 +24,7 @@ func evaluate(s snapshot) Report {
 	s.evaluateCoordinators()
 	s.evaluateGroups()
 	s.evaluatePauses()
+	s.evaluateHolds()
 	for _, j := range s.schedulers {
 		s.evaluateJobs(j)
 	}

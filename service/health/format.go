@@ -136,5 +136,8 @@ func formatBytes(n int64) string {
 	if n >= 1<<30 {
 		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
 	}
+	if n > 0 && n < 100<<10 {
+		return fmt.Sprintf("%d bytes", n)
+	}
 	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
 }

@@ -26,11 +26,11 @@ const (
 // A groupPause describes a group that an operator has paused.
 type groupPause struct {
 	ignoredBy []string // member IDs
-	held      []heldRecords
+	held      []expiringRecords
 }
 
-// heldRecords are the records of one partition that wait for a paused group, and that retention can delete.
-type heldRecords struct {
+// expiringRecords are the records of one partition that wait for a paused group, and that retention can delete.
+type expiringRecords struct {
 	samsa.TopicPartition
 	retention time.Duration // negative if there is no limit
 	age       time.Duration // of the oldest
@@ -38,7 +38,7 @@ type heldRecords struct {
 	deleted   bool          // the log starts after the first of them
 }
 
-func (h heldRecords) timeLeft() time.Duration { return max(h.retention-h.age, 0) }
+func (h expiringRecords) timeLeft() time.Duration { return max(h.retention-h.age, 0) }
 
 // collectPauses must follow collectGroups. It also finds the pauses of groups that have been deleted.
 func (c *collector) collectPauses(ctx context.Context) {
@@ -59,19 +59,25 @@ func (c *collector) collectPauses(ctx context.Context) {
 		for i, m := range g.Members {
 			members[i] = group.MemberInfo{ID: m.ID, Away: m.Away}
 		}
-		held, errs := make([]heldRecords, len(g.Partitions)), make([]error, len(g.Partitions))
-		forEachConcurrently(len(held), func(i int) { held[i], errs[i] = c.findHeldRecords(ctx, g.Partitions[i]) })
+		held, errs := make([]expiringRecords, len(g.Partitions)), make([]error, len(g.Partitions))
+		forEachConcurrently(len(held), func(i int) { held[i], errs[i] = c.findExpiringRecords(ctx, g.Partitions[i]) })
 		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 && g.Error == "" {
 			g.Error, c.deniedGroups[g.Name] = errs[i].Error(), c.isExpectedDenial(errs[i])
 		}
-		held = slices.DeleteFunc(held, func(h heldRecords) bool { return h.Topic == "" })
+		held = slices.DeleteFunc(held, func(h expiringRecords) bool { return h.Topic == "" })
 		c.pauses[g.Name] = groupPause{ignoredBy: diagnostics.Lacking(members, diagnostics.GroupPause), held: held}
 	}
 }
 
-// findHeldRecords returns the zero value if the partition has none. Jobs in a wait topic do not expire.
-func (c *collector) findHeldRecords(ctx context.Context, gp samsa.GroupPartition) (h heldRecords, _ error) {
+// findExpiringRecords returns the zero value if the partition has none. Jobs in a wait topic do not expire.
+func (c *collector) findExpiringRecords(ctx context.Context, gp samsa.GroupPartition) (h expiringRecords, _ error) {
 	cfg, p := c.topic(gp.Topic).Config, c.partition(gp.TopicPartition)
+	if cfg.HasDefaultRetention() && !c.router.IsKafka() { // it waits for the handlers
+		cfg.Retention = -1
+	}
+	if leader := c.broker(p.Leader); cfg.HasDefaultSize() && leader != nil && leader.Status != nil && leader.Status.InMemory {
+		cfg.RetentionBytes = -1
+	}
 	first := gp.End
 	unread := window.ParseCommit(samsa.Position{Offset: gp.Committed, Metadata: gp.Metadata}).VisitOpen(func(offset samsa.Offset, _ waitlog.State) {
 		first = min(first, offset)
@@ -90,7 +96,7 @@ func (c *collector) findHeldRecords(ctx context.Context, gp samsa.GroupPartition
 	if err != nil {
 		return h, err
 	}
-	h = heldRecords{TopicPartition: gp.TopicPartition, retention: cfg.Retention, age: lags[0].Age, deleted: deleted}
+	h = expiringRecords{TopicPartition: gp.TopicPartition, retention: cfg.Retention, age: lags[0].Age, deleted: deleted}
 	if cfg.RetentionBytes > 0 && gp.End > p.Start {
 		h.fill = float64(p.Bytes) / float64(cfg.RetentionBytes) * float64(rest.Lag) / float64(gp.End-p.Start)
 	}
@@ -100,7 +106,7 @@ func (c *collector) findHeldRecords(ctx context.Context, gp samsa.GroupPartition
 // expiry returns a sentence about the records that are nearest to their deletion, and the partitions in which that
 // is urgent.
 func (p groupPause) expiry() (text string, urgent []samsa.TopicPartition) {
-	var soonest *heldRecords
+	var soonest *expiringRecords
 	var deleted, filling []samsa.TopicPartition
 	for i, h := range p.held {
 		isDue := h.retention > 0 && h.timeLeft() < max(h.retention/expiryNoticeDivisor, minExpiryNotice)

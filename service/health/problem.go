@@ -101,6 +101,7 @@ const (
 	PauseExpiring       Kind = "pause_expiring"       // a paused group will soon lose records to retention, or has
 	PauseIgnored        Kind = "pause_ignored"        // a paused group has members that cannot pause, as after a rollback
 	StalledGroup        Kind = "stalled_group"        // a group has old records to consume, and makes no progress
+	HeldRecords         Kind = "held_records"         // records outlast the default retention, or fill the memory, because a group has not handled them
 	StalledOutbox       Kind = "stalled_outbox"       // a SQL outbox in a database of this client has old unpublished rows
 	OverdueJobs         Kind = "overdue_jobs"         // jobs are due, and do not reach their topic
 	CronConflict        Kind = "cron_conflict"        // several services use the name of one recurring job
@@ -128,7 +129,7 @@ var kindsBySeverity = []struct {
 }{
 	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR, LeaderCutOff, UnfinishedRestore, DiskHung, DiskFull}},
 	{Degraded, []Kind{Damaged, LostVote, UnderReplicated}},
-	{Warning, []Kind{BrokerDown, DiskLow, NearLimit, CertificateExpiring, StaleBackup, BlockingTransaction, PausedState, PausedHandler, PauseExpiring, PauseIgnored, StalledGroup, StalledOutbox, OverdueJobs, CronConflict, WaitingRecords, CommitBeyondEnd, HungHandler, DeadLetters, NotCompacted, NotKept, Unchecked}},
+	{Warning, []Kind{BrokerDown, DiskLow, NearLimit, CertificateExpiring, StaleBackup, BlockingTransaction, PausedState, PausedHandler, PauseExpiring, PauseIgnored, StalledGroup, HeldRecords, StalledOutbox, OverdueJobs, CronConflict, WaitingRecords, CommitBeyondEnd, HungHandler, DeadLetters, NotCompacted, NotKept, Unchecked}},
 	{Advice, []Kind{PausedGroup, RetryingGroup, FailingHandler, SlowHandler, MinISRMismatch, LeftoverTopics, SingleReplica, FewVoters}},
 }
 

@@ -81,6 +81,13 @@ var areas = []area{
 		},
 	},
 	{
+		name: "unhandled",
+		critical: []string{
+			"group/unhandled.go", "internal/cluster/slowest_positions.go", "replica/node/group_positions.go", "replica/node/unhandled.go",
+		},
+		tests: []string{"group -test.run=Unhandled", "replica/node -test.run=Hold", "internal/test/unhandled"},
+	},
+	{
 		name: "replay",
 		critical: []string{
 			"service/internal/backlog/replay*.go", "service/internal/backlog/plan.go",

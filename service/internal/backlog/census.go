@@ -1,17 +1,12 @@
 package backlog
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
-
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/handlercommit"
 )
 
 // Fingerprint returns the Checkpoint.Log for the wait topic with the given ID.
-func Fingerprint(topicID [16]byte) uint32 {
-	sum := sha256.Sum256(topicID[:])
-	return binary.BigEndian.Uint32(sum[:])
-}
+func Fingerprint(topicID [16]byte) uint32 { return handlercommit.Fingerprint(topicID) }
 
 // A Census lists the jobs that a new owner would keep. Unlike a [Replay], it holds all scheduled jobs,
 // and does not prepare to run any.

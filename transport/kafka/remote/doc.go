@@ -16,6 +16,7 @@
 //
 //   - An acknowledged record is in the page cache of every in-sync replica, but not necessarily on
 //     disk, so [samsa.Synced] does not hold.
+//   - Retention deletes records that a handler has yet to finish, also with the default of 7 days.
 //   - The committed offsets of a group without members expire after Kafka's
 //     offsets.retention.minutes, which is 7 days by default.
 //   - [samsa.StartLatest] also applies to partitions that are added after the group has started.

@@ -1,0 +1,182 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A holdFixture has one broker whose partitions have three batches of two records, each in its own
+// segment. One group stands at the same offset in all of them.
+type holdFixture struct {
+	t    *testing.T
+	node *Node
+	ids  []partition.ID
+
+	mu     sync.Mutex // guards the fields below
+	offset log.Offset
+	err    error
+	delay  time.Duration
+	polls  int
+}
+
+func withHolds(t *testing.T, partitions int, test func(*holdFixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { // so that days pass quickly
+			cfg.HeartbeatInterval = time.Hour
+			cfg.SessionTimeout = 3 * time.Hour
+		})
+		first := c.createTopic(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: 1, MinISR: 1})
+		f := &holdFixture{t: t}
+		for n := range partition.PartitionID(partitions) {
+			id := partition.ID{Topic: first.Topic, Partition: n}
+			c.waitForISRSize(id, 1)
+			f.node = c.leaderNode(id)
+			f.ids = append(f.ids, id)
+			f.node.replica(id).Log.SetSegmentBytes(1)
+			for range 3 {
+				f.produce(id)
+			}
+		}
+		synctest.Wait()
+		f.node.AttachGroups(f.positions)
+		test(f)
+	})
+}
+
+func (f *holdFixture) produce(id partition.ID) {
+	require.Equal(f.t, partition.OK, f.node.Produce(f.t.Context(), acksAllRequest(id), newBatch(2, 10)).Code)
+}
+
+func (f *holdFixture) positions(context.Context, func(partition.ID) (log.Offset, bool)) (group.Positions, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	time.Sleep(f.delay)
+	f.polls++
+	all := group.Positions{Unhandled: make(map[partition.ID]group.Position)}
+	for _, id := range f.ids {
+		all.Unhandled[id] = group.Position{Group: "mail", Offset: f.offset}
+	}
+	return all, f.err
+}
+
+// firstUnhandled asks for the first partition, and checks whether that takes a poll.
+func (f *holdFixture) firstUnhandled(upTo log.Offset, wantPoll bool) log.Offset {
+	f.t.Helper()
+	before := f.polls
+	first := newHoldRound(groupPollInterval).firstUnhandled(f.node.replica(f.ids[0]), upTo)
+	require.Equal(f.t, wantPoll, f.polls > before, "polled")
+	return first
+}
+
+func TestHoldRoundPollsOnceForAllPartitions(t *testing.T) {
+	withHolds(t, 20, func(f *holdFixture) {
+		f.offset = 3
+		round := newHoldRound(groupPollInterval)
+		for _, id := range f.ids {
+			r := f.node.replica(id)
+			require.EqualValues(f.t, 3, round.firstUnhandled(r, 6))
+			require.EqualValues(f.t, 3, round.firstUnhandled(r, 4))
+			require.Equal(f.t, hold{"mail", 2 * int64(len(newBatch(2, 10)))}, round.found[id])
+		}
+		require.Equal(f.t, 1, f.polls)
+	})
+}
+
+func TestHoldRoundReusesOnlyPollsThatCoverTheRecords(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		f.offset = 100
+		require.EqualValues(f.t, 4, f.firstUnhandled(4, true))
+		time.Sleep(freshPollAge - 1)
+		require.EqualValues(f.t, 6, f.firstUnhandled(6, false))
+		f.produce(f.ids[0])
+		require.EqualValues(f.t, 7, f.firstUnhandled(7, true), "the record is newer than the poll")
+
+		f.offset = 4
+		time.Sleep(freshPollAge)
+		require.EqualValues(f.t, 4, f.firstUnhandled(4, true))
+		time.Sleep(freshPollAge)
+		require.EqualValues(f.t, 4, f.firstUnhandled(4, true), "a group at the bound is no obstacle")
+		f.offset = 8
+		time.Sleep(groupPollInterval - 1)
+		require.EqualValues(f.t, 4, f.firstUnhandled(5, false))
+		time.Sleep(1)
+		require.EqualValues(f.t, 5, f.firstUnhandled(5, true))
+	})
+}
+
+func TestHoldRoundDeletesNoRecordThatIsNewerThanThePoll(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		f.offset = 8
+		require.EqualValues(f.t, 6, f.firstUnhandled(6, true))
+		f.produce(f.ids[0])
+		f.produce(f.ids[0])
+		require.EqualValues(f.t, 6, f.firstUnhandled(10, false))
+	})
+}
+
+func TestHoldRoundKeepsAllRecordsIfThePollFails(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		f.offset = 6
+		f.err = errors.New("no coordinator")
+		require.Zero(f.t, f.firstUnhandled(6, true))
+		f.err = nil
+		time.Sleep(groupPollBackoff - 1)
+		require.Zero(f.t, f.firstUnhandled(6, false))
+		time.Sleep(1)
+		require.EqualValues(f.t, 6, f.firstUnhandled(6, true))
+	})
+}
+
+func TestHoldRoundReusesASlowPollForLonger(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		f.offset = 6
+		f.delay = time.Second
+		f.firstUnhandled(6, true)
+		time.Sleep(10*time.Second - 1)
+		f.firstUnhandled(6, false)
+		time.Sleep(1)
+		f.firstUnhandled(6, true)
+	})
+}
+
+func TestHoldsCostAnIdleBrokerOnePollPerHour(t *testing.T) {
+	withHolds(t, 3, func(f *holdFixture) {
+		polls := func(d time.Duration) int {
+			time.Sleep(d)
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			n := f.polls
+			f.polls = 0
+			return n
+		}
+		require.Zero(f.t, polls(7*24*time.Hour-time.Hour), "nothing has expired")
+		polls(24 * time.Hour)
+		require.InDelta(f.t, 10, polls(10*time.Hour), 1)
+
+		f.mu.Lock()
+		f.offset = 6
+		f.mu.Unlock()
+		polls(time.Hour + time.Minute)
+		require.EqualValues(f.t, 6, f.node.replica(f.ids[0]).Log.Start())
+		require.Zero(f.t, polls(24*time.Hour), "nothing is held")
+	})
+}
+
+func TestHoldsExplainNamesTheGroupWithMostBytes(t *testing.T) {
+	var h holds
+	require.Empty(t, h.explain())
+	id := func(n partition.PartitionID) partition.ID { return partition.ID{Partition: n} }
+	h.retention.Store(&map[partition.ID]hold{id(0): {"audit", 7}, id(1): {"mail", 5}, id(2): {"mail", 1}, id(3): {"stats", 9}})
+	h.eviction.Store(&map[partition.ID]hold{id(1): {"audit", 5}, id(2): {"mail", 4}})
+	require.Contains(t, h.explain(), `9 bytes are kept until group "mail" has handled them`)
+}

@@ -1,0 +1,40 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/samsalog/samsa"
+)
+
+// A hold sums up the records that the brokers keep only for one group.
+type hold struct {
+	bytes      int64
+	partitions []samsa.TopicPartition
+}
+
+func (s *snapshot) evaluateHolds() {
+	holds := make(map[string]hold)
+	for _, b := range s.Brokers {
+		if b.Status == nil {
+			continue
+		}
+		for _, r := range b.Status.Replicas {
+			if r.HeldBy != "" {
+				h := holds[r.HeldBy]
+				holds[r.HeldBy] = hold{h.bytes + r.HeldBytes, append(h.partitions, r.TopicPartition)}
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(holds)) {
+		h := holds[name]
+		slices.SortFunc(h.partitions, comparePartitions)
+		s.add(Problem{
+			Kind: HeldRecords, Group: name, Partitions: h.partitions,
+			Message: fmt.Sprintf("Group %s has not handled %s of records in %s, which would otherwise be deleted by now.",
+				formatGroup(name), formatBytes(h.bytes), formatPartitions(h.partitions)),
+			Remedy: fmt.Sprintf("Run its handlers until they have caught up. If the group is obsolete, `samsa group delete %s` frees the records.", shellWord(name)),
+		})
+	}
+}
