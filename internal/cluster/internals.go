@@ -34,9 +34,6 @@ func RegisterRoot(funcs RootFuncs) struct{} {
 }
 
 // Of is the untyped form of unexported.Client, for the nested modules only.
-//
-// An application may combine this package with an older version of a nested module, so every name that
-// those modules have used must stay.
 func Of(client any) ClientInternals { return Root.Client(client) }
 
 // ValidateRecord is the untyped form of unexported.ValidateRecord, for the nested modules only.

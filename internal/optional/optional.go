@@ -1,8 +1,8 @@
 // Package optional declares methods that were added to public interfaces after their release.
 //
-// Applications may implement those interfaces, so they cannot grow. The caller instead probes for an
-// interface of this package, and falls back silently if it is missing. Samsa's own implementation
-// must therefore assert the same interface at compile time.
+// The caller probes for an interface of this package, and falls back silently if it is missing. Samsa's
+// own implementation must therefore assert the same interface at compile time. Add a new method to
+// the engine's interface itself.
 package optional
 
 import (

@@ -11,7 +11,11 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func keepInMemory(cfg *samsa.Config) { cfg.FS, cfg.Dir = nil, "" }
+func keepInMemory(cfg *samsa.Config) {
+	cfg.Dir = ""
+	cfg.FS = nil
+	cfg.InMemory = true
+}
 
 func TestFirstBrokerOfGrownClusterRejoinsWithNewDisk(t *testing.T) {
 	for name, tt := range map[string]struct {

@@ -345,6 +345,7 @@ func TestUpgradeBlockedByAnAbsentBrokerIsReported(t *testing.T) {
 		cfg.Transport, cfg.Voters = transport.NewNetwork(), []samsa.Voter{{ID: 1, Addr: "a"}}
 		other := cfg
 		other.ID, other.Addr = 2, "b"
+		other.InMemory = true
 		cfg.Addr, cfg.FS, cfg.Logger = "a", unzipToMemFS(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
 		broker, err := samsa.Open(ctx, cfg)
 		require.NoError(t, err)
