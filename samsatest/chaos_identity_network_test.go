@@ -112,8 +112,6 @@ type siteNode struct {
 	site *site
 	id   samsa.BrokerID // 0 for a dialled client
 
-	lastContact atomic.Int64 // the run's elapsed time at the last response to a metadata poll
-
 	mu          sync.Mutex             // guards invitations
 	invitations map[samsa.BrokerID]int // consecutive ones that a broker of the original has declined
 }
@@ -154,11 +152,7 @@ func (n *siteNode) Call(ctx context.Context, to transport.Addr, f transport.Fram
 	if name, ok := entry.(staleName); ok && name.callers&(1<<n.id) != 0 {
 		return n.misroute(ctx, to, name, r)
 	}
-	resp, err := n.send(ctx, to, r)
-	if r.Kind == protocol.Metadata.Kind && wasHandled(resp, err) {
-		n.lastContact.Store(int64(s.elapsed()))
-	}
-	return resp, err
+	return n.send(ctx, to, r)
 }
 
 // addressRule returns the rule that keeps the site from adopting an address of the other cluster.
@@ -192,15 +186,11 @@ func (n *siteNode) misroute(ctx context.Context, to transport.Addr, name staleNa
 	s := n.site
 	receiver, _ := s.pair.resolve(name.target)
 	isPoll := r.Kind == protocol.Metadata.Kind
-	silence := s.elapsed() - time.Duration(n.lastContact.Load())
 	switch {
 	case receiver == s:
 	case s.pair.isCopy && r.stamp.ToAddr == 0 && (isPoll || r.Kind == kindQuorum || s.earlierRelease):
 		// Only the address tells a copy from its original. A poll after a failed round names none,
 		// and neither does a message to a voter whose address the sender has not seen registered.
-		return transport.Frame{}, transport.ErrRefused
-	case isPoll && silence > identity.ForeignClusterDelay/3:
-		// By the time of the response, rule A9 might let the client follow the other cluster.
 		return transport.Frame{}, transport.ErrRefused
 	}
 	if name.withoutAddr && r.Kind != kindQuorum {

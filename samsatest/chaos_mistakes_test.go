@@ -50,8 +50,8 @@ var identityMistakes = overlay.Suite{Search: "-test.run=ChaosKeepsClustersApart"
 		"replica/quorum/invitation.go", "declined.final = true", ""),
 	identityMistake("A9", 1, "a client takes an unrelated cluster for a replacement",
 		"internal/identity/lineage.go", "!next.ReportsAge,", "true,"),
-	identityMistake("A9", 8, "a client follows an unrelated cluster without a delay",
-		"internal/identity/lineage.go", "now.Sub(l.lastContact) >= ForeignClusterDelay", "true"),
+	identityMistake("A9", 8, "a client follows an unrelated cluster once its own is silent",
+		"internal/identity/lineage.go", "if waited {\n\t\treturn Refuse", "if true {\n\t\treturn Replace"),
 }}
 
 func TestIdentityMistakesApplyToTheSource(t *testing.T) { identityMistakes.CheckEdits(t) }

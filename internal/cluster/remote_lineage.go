@@ -15,8 +15,17 @@ import (
 
 // This file keeps a dialled client with its cluster, as [identity.Lineage] decides.
 
-// seedProbeInterval is the time between the polls with which a diverted client looks for its own cluster.
-const seedProbeInterval = 2 * time.Second
+// An otherClusterError is the result of a poll that has reached a cluster which the client does not follow.
+type otherClusterError struct {
+	addr         string
+	reached, own partition.UUID
+}
+
+const otherClusterRemedy = "check DialConfig.Addrs and their DNS records; if the change is intended, restart the client"
+
+func (e *otherClusterError) Error() string {
+	return fmt.Sprintf("address %q leads to another cluster, %s, which has not replaced the client's cluster %s; %s", e.addr, e.reached, e.own, otherClusterRemedy)
+}
 
 // allPollsFailed reports whether the poll in flight completes a round without a response.
 func (v *remoteMetadataView) allPollsFailed() bool { return v.unansweredPolls >= len(v.pollAddrs()) }
@@ -31,7 +40,7 @@ func (v *remoteMetadataView) sendPoll(ctx context.Context, addr string, req delt
 	}
 	var stamp identity.Stamp
 	isRegistered := slices.ContainsFunc(v.Brokers(), func(b partition.Broker) bool { return b.Addr == addr })
-	if isRegistered && !v.allPollsFailed() && !v.lineage.Diverted() {
+	if isRegistered && !v.allPollsFailed() {
 		stamp.ToAddr = identity.DigestOf(addr)
 	}
 	send := func(ctx context.Context, b partition.Broker, f transport.Frame) (transport.Frame, error) {
@@ -52,32 +61,20 @@ func (v *remoteMetadataView) chooseCluster(addr string, next *delta.View) error 
 		image.Topics = next.Topics()
 	}
 	response := identity.Response{Image: &image, FromSeed: slices.Contains(v.bootstrapAddrs, addr), AllFailed: v.allPollsFailed()}
-	switch v.lineage.Step(time.Now(), &current, response) {
+	switch move := v.lineage.Step(time.Now(), &current, response); move {
 	case identity.Stay:
-	case identity.Ignore:
+	case identity.Ignore, identity.Refuse:
 		v.caller.reportOtherCluster(v.link, addr, image.Cluster)
-		return fmt.Errorf("metadata of cluster %s, where %s is known", image.Cluster, current.Cluster)
+		if move == identity.Refuse && !v.refusalLogged {
+			v.refusalLogged = true
+			v.logger.Error("cluster unreachable, and its address leads to an unrelated one; calls fail until it returns",
+				"address", addr, "cluster", current.Cluster, "reached_cluster", image.Cluster, "remedy", otherClusterRemedy)
+		}
+		return &otherClusterError{addr: addr, reached: image.Cluster, own: current.Cluster}
 	case identity.Replace:
 		v.logger.Warn("cluster replaced; the client continues with the new one", "old_cluster", current.Cluster, "cluster", image.Cluster)
-	case identity.Divert:
-		v.logger.Error("cluster unreachable, and its address leads to an unrelated one; the client uses that until its own returns",
-			"address", addr, "old_cluster", current.Cluster, "cluster", image.Cluster,
-			"remedy", "check DialConfig.Addrs and their DNS records; if the change is intended, restart the client")
-	case identity.Return:
-		v.logger.Warn("cluster reachable again; the client returns to it", "address", addr, "old_cluster", current.Cluster, "cluster", image.Cluster)
 	}
 	v.unansweredPolls = 0
+	v.refusalLogged = false
 	return nil
-}
-
-// probeSeed polls the next seed from time to time, while the client follows a foreign cluster.
-func (v *remoteMetadataView) probeSeed(ctx context.Context) {
-	if !v.lineage.Diverted() || time.Now().Before(v.nextSeedProbe) {
-		return
-	}
-	seed := v.bootstrapAddrs[v.seedProbes%len(v.bootstrapAddrs)]
-	v.seedProbes++
-	transport.Redial(v.link, transport.Addr(seed)) // an open connection would keep leading to the foreign cluster
-	_ = v.pollMetadata(ctx, seed, 0)
-	v.nextSeedProbe = time.Now().Add(seedProbeInterval)
 }

@@ -68,8 +68,7 @@ type remoteMetadataView struct {
 	pollTimeout     time.Duration // for the next poll, in addition to its long-poll time
 	unansweredPolls int           // polls since the last response from a broker of the known cluster
 	lineage         identity.Lineage
-	seedProbes      int // see probeSeed
-	nextSeedProbe   time.Time
+	refusalLogged   bool // since the last response from the known cluster
 	needsEverything bool // an update did not fit the snapshot
 
 	// brokerAddrs has the last known address of each broker in the snapshot. A recovery from a lost
@@ -149,22 +148,27 @@ func isRetriableDialError(err error) bool {
 
 // runPollLoop keeps the metadata current until ctx is done.
 func (v *remoteMetadataView) runPollLoop(ctx context.Context) {
-	failures := 0    // since the last successful poll
-	unreachable := 0 // since the last response
+	failures := 0          // since the last successful poll
+	unreachable := 0       // since the last response
+	var otherCluster error // of the current round; it says more than the silence of an address
 	for i := 0; ctx.Err() == nil; {
 		addrs := v.pollAddrs()
 		err := v.pollMetadata(ctx, addrs[i%len(addrs)], metadataMaxWait)
 		unreachable++
+		if _, ok := errors.AsType[*otherClusterError](err); ok {
+			otherCluster = cmp.Or(otherCluster, err)
+		}
 		if err == nil || errors.Is(err, errStaleBrokerMetadata) {
 			unreachable = 0
+			otherCluster = nil
 			v.pollFailure.Store(nil)
 		} else if unreachable >= len(addrs) && i%len(addrs) == 0 { // always the same address, so that the text is stable
-			v.pollFailure.Store(new(err))
+			v.pollFailure.Store(new(cmp.Or(otherCluster, err)))
+			otherCluster = nil
 		}
 		if err == nil {
 			failures = 0
 			v.disconnected.Store(false)
-			v.probeSeed(ctx)
 			continue
 		}
 		// Try the next broker. Even if this one responded, it may be partitioned from the others.
@@ -209,9 +213,6 @@ func (v *remoteMetadataView) pollAddrs() []string {
 // wait.
 func (v *remoteMetadataView) pollMetadata(ctx context.Context, addr string, wait time.Duration) (err error) {
 	poll := idle.NewPoll(ctx, wait+v.pollTimeout+busy.Slack(), idle.ConditionOf(v.link), v.lastPoll)
-	if v.lineage.Diverted() {
-		poll.Resume() // a parked poll would hold up probeSeed
-	}
 	detectLoss := v.pollTimeout >= longSilence && v.lastPoll.TimedOut() && idle.SilenceLimitOf(v.link) == 0
 	v.lastPoll = poll
 	defer func() { poll.End(err == nil) }()

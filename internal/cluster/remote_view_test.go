@@ -108,9 +108,9 @@ func TestClientSwitchesClusterOnlyWhenNoKnownBrokerResponds(t *testing.T) {
 	other.Cluster, other.Offset = partition.UUID{2}, 900
 	images["a"] = other
 	for range 10 { // b and c still belong to the known cluster
-		require.ErrorContains(t, poll("a"), "of cluster 02000000000000000000000000000000, where 01000000000000000000000000000000 is known")
+		require.ErrorContains(t, poll("a"), "another cluster, 02000000000000000000000000000000, which has not replaced the client's cluster 01000000000000000000000000000000")
 		require.NoError(t, poll("b"))
-		require.ErrorContains(t, poll("a"), "of cluster")
+		require.ErrorContains(t, poll("a"), "another cluster")
 		require.NoError(t, poll("c"))
 	}
 	require.Equal(t, partition.UUID{1}, v.snapshot.Load().Head.Cluster)

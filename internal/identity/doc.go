@@ -45,7 +45,7 @@
 //	   that was restored or recovered from it, that was founded after the client lost contact, or that
 //	   runs a release too old to say. It never returns to a cluster from which its present one was
 //	   restored or recovered. To another former one it returns at once if the present one is empty,
-//	   and after [ForeignClusterDelay] if the former one has taken back an address of its brokers.
-//	A9 It follows any other cluster only at a seed address and after [ForeignClusterDelay], and
-//	   returns as soon as its own responds.
+//	   and after [ForeignClusterDelay] if the former one responds at a seed address, or has taken back
+//	   an address of its brokers.
+//	A9 It never follows any other cluster. Its calls fail and name that cluster, until its own responds.
 package identity

@@ -8,24 +8,17 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// ForeignClusterDelay is how long a client's cluster must be silent before the client follows one that
-// has not replaced it. It exceeds the time for which names are usually cached.
+// ForeignClusterDelay is how long a client's cluster must be silent before the client returns to a former
+// one, or reports an unrelated one as an error. It exceeds the time for which names are usually cached.
 const ForeignClusterDelay = time.Minute
 
 // A Lineage decides which cluster a dialled client follows (rules A8 and A9). The zero value is ready
 // to use.
 type Lineage struct {
-	lastContact time.Time  // with the cluster that the client follows
-	diversion   *diversion // nil unless that is a foreign one
+	lastContact time.Time // with the cluster that the client follows
 
 	// former has the ID and the last known topics of each of the client's earlier clusters.
 	former map[partition.UUID]*partition.Image
-}
-
-// A diversion remembers the client's own cluster while it follows a foreign one.
-type diversion struct {
-	own         partition.Image
-	lastContact time.Time
 }
 
 // A Response is the result of a metadata poll.
@@ -38,17 +31,13 @@ type Response struct {
 // A Move is the decision on a [Response].
 type Move uint8
 
-// After Replace, Divert and Return, the client follows the cluster of the response.
+// Only after Replace does the client follow another cluster.
 const (
 	Stay    Move = iota // the response is from the cluster that the client follows, or from none
 	Ignore              // it is from another cluster
+	Refuse              // the same, and the client's own has been silent for [ForeignClusterDelay]
 	Replace             // rule A8
-	Divert              // rule A9
-	Return              // rule A9
 )
-
-// Diverted reports whether the client follows a foreign cluster, and so must keep polling its seeds.
-func (l *Lineage) Diverted() bool { return l.diversion != nil }
 
 // InContact records that the cluster that the client follows was responsive at the given time.
 func (l *Lineage) InContact(at time.Time) {
@@ -63,62 +52,37 @@ func (l *Lineage) Step(now time.Time, current *partition.Image, r Response) Move
 		return Stay
 	}
 	move := l.decide(now, current, r)
-	switch move {
-	case Ignore:
-		return move
-	case Stay:
-		if l.Diverted() && descendsFrom(r.Image, &l.diversion.own) { // a restore has begun there
-			l.abandon(&l.diversion.own)
-		}
-	case Replace:
-		own, _ := l.ownCluster(current)
-		l.abandon(own)
-	case Divert:
-		if !l.Diverted() {
-			l.diversion = &diversion{*current, l.lastContact}
-		}
-	case Return:
-		l.diversion = nil
+	if move == Replace {
+		l.abandon(current)
 	}
-	l.InContact(now)
+	if move == Stay || move == Replace {
+		l.InContact(now)
+	}
 	return move
 }
 
-func (l *Lineage) decide(now time.Time, current *partition.Image, r Response) Move {
-	own, lostAt := l.ownCluster(current)
+func (l *Lineage) decide(now time.Time, own *partition.Image, r Response) Move {
 	next := r.Image
 	former, isFormer := l.former[next.Cluster]
+	waited := now.Sub(l.lastContact) >= ForeignClusterDelay
 	switch {
-	case next.Cluster == current.Cluster, current.Cluster == partition.UUID{}:
+	case next.Cluster == own.Cluster, own.Cluster == partition.UUID{}:
 		return Stay
-	case next.Cluster == own.Cluster && next.Offset >= own.Offset:
-		return Return
-	case next.Cluster == own.Cluster, !r.AllFailed && !l.Diverted():
+	case !r.AllFailed:
 		return Ignore
-	case isFormer && (descendsFrom(own, former) || descendsFrom(current, former)):
-		return Ignore
+	case isFormer && descendsFrom(own, former):
 	case isFormer && (isEmpty(own) || descendsFrom(next, own)):
 		return Replace
+	case isFormer && waited && (r.FromSeed || sharesAddress(next, own)): // the brokers had started on the wrong disks
+		return Replace
 	case isFormer: // its age or its release does not make it a replacement
-	case descendsFrom(next, own), !next.ReportsAge, foundedAfter(now, next, own, lostAt):
+	case descendsFrom(next, own), !next.ReportsAge, foundedAfter(now, next, own, l.lastContact):
 		return Replace
 	}
-	waited := r.AllFailed && now.Sub(l.lastContact) >= ForeignClusterDelay
-	switch {
-	case waited && isFormer && sharesAddress(next, own): // the brokers had started on the wrong disks
-		return Replace
-	case waited && r.FromSeed:
-		return Divert
+	if waited {
+		return Refuse
 	}
 	return Ignore
-}
-
-// ownCluster returns the last image of the client's own cluster, and when that last responded.
-func (l *Lineage) ownCluster(current *partition.Image) (*partition.Image, time.Time) {
-	if l.Diverted() {
-		return &l.diversion.own, l.diversion.lastContact
-	}
-	return current, l.lastContact
 }
 
 func (l *Lineage) abandon(own *partition.Image) {
@@ -126,7 +90,6 @@ func (l *Lineage) abandon(own *partition.Image) {
 		l.former = make(map[partition.UUID]*partition.Image)
 	}
 	l.former[own.Cluster] = &partition.Image{Cluster: own.Cluster, Topics: own.Topics}
-	l.diversion = nil
 }
 
 // descendsFrom reports whether next was recovered or restored from own. A restore keeps topic IDs.

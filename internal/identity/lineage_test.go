@@ -38,7 +38,7 @@ func newTestClient() *testClient {
 func (c *testClient) step(after time.Duration, r Response) Move {
 	c.now = c.now.Add(after)
 	move := c.Step(c.now, &c.current, r)
-	if move != Ignore {
+	if move == Stay || move == Replace {
 		c.current = *r.Image
 	}
 	return move
@@ -49,7 +49,7 @@ func (c *testClient) receive(after time.Duration, image partition.Image) Move {
 	return c.step(after, Response{Image: &image, FromSeed: true, AllFailed: true})
 }
 
-// probe passes a response from a seed while the followed cluster responds.
+// probe passes a response from a seed before the other polls have failed.
 func (c *testClient) probe(image partition.Image) Move {
 	return c.step(time.Second, Response{Image: &image, FromSeed: true})
 }
@@ -94,32 +94,21 @@ func TestLineageCountsParkedPollAsContact(t *testing.T) {
 	require.Equal(t, Ignore, c.receive(time.Hour+time.Second, younger))
 }
 
-func TestLineageDivertsThroughSeedAfterMinuteAndReturns(t *testing.T) {
+func TestLineageNeverFollowsUnrelatedCluster(t *testing.T) {
 	c, foreign := newTestClient(), imageOf(2)
 	require.Equal(t, Ignore, c.receive(ForeignClusterDelay-1, foreign))
-	require.Equal(t, Ignore, c.step(1, Response{Image: &foreign, AllFailed: true}))
-	require.Equal(t, Divert, c.receive(0, foreign))
-	require.True(t, c.Diverted())
-	require.Equal(t, Stay, c.probe(foreign))
-	require.Equal(t, Ignore, c.receive(time.Second, imageOf(3)), "the minute begins again")
-	require.Equal(t, Ignore, c.step(time.Hour, Response{Image: new(imageOf(3)), FromSeed: true}))
-	require.Equal(t, Divert, c.receive(0, imageOf(3)))
-
-	lagging := imageOf(1)
-	lagging.Offset--
-	require.Equal(t, Ignore, c.probe(lagging))
-	require.Equal(t, Return, c.probe(imageOf(1)))
-	require.False(t, c.Diverted())
+	require.Equal(t, Refuse, c.receive(1, foreign))
+	require.Equal(t, Refuse, c.receive(365*24*time.Hour, foreign))
+	require.Equal(t, Ignore, c.probe(foreign), "another broker may respond")
+	require.Equal(t, Stay, c.probe(imageOf(1)))
+	require.Equal(t, Ignore, c.receive(time.Second, foreign), "the minute begins again")
 }
 
-func TestDivertedClientFollowsRestoreOfItsOwnCluster(t *testing.T) {
-	for cluster, want := range map[byte]Move{2: Stay, 3: Replace} {
-		c := newTestClient()
-		require.Equal(t, Divert, c.receive(time.Hour, imageOf(2)))
-		require.Equal(t, want, c.probe(restoredFrom(1, imageOf(cluster))))
-		require.False(t, c.Diverted())
-		require.Equal(t, Ignore, c.receive(time.Hour, imageOf(1)))
-	}
+func TestLineageFollowsRefusedClusterOnceItRestoresTheOwn(t *testing.T) {
+	c := newTestClient()
+	require.Equal(t, Refuse, c.receive(time.Hour, imageOf(2)))
+	require.Equal(t, Replace, c.receive(time.Second, restoredFrom(1, imageOf(2))))
+	require.Equal(t, Refuse, c.receive(time.Hour, imageOf(1)))
 }
 
 func TestLineageDecidesOnFormerCluster(t *testing.T) {
@@ -129,20 +118,20 @@ func TestLineageDecidesOnFormerCluster(t *testing.T) {
 		atOnce, afterWait Move
 	}{
 		"founded":                {func(_, _ *image) {}, Ignore, Replace},
-		"at another address":     {func(_, p *image) { p.Brokers = imageOf(2).Brokers }, Ignore, Divert},
-		"addresses withheld":     {func(f, _ *image) { f.Brokers[0].Addr = "" }, Ignore, Divert},
+		"at another address":     {func(_, p *image) { p.Brokers = imageOf(2).Brokers }, Ignore, Replace},
+		"addresses withheld":     {func(f, _ *image) { f.Brokers[0].Addr = "" }, Ignore, Replace},
 		"earlier release":        {func(f, _ *image) { f.ReportsAge = false }, Ignore, Replace},
 		"empty":                  {func(_, p *image) { p.Topics = nil }, Replace, Replace},
-		"restored":               {func(_, p *image) { *p = restoredFrom(1, *p) }, Ignore, Ignore},
+		"restored":               {func(_, p *image) { *p = restoredFrom(1, *p) }, Ignore, Refuse},
 		"restored the other way": {func(f, _ *image) { *f = restoredFrom(2, *f) }, Replace, Replace},
 		"restored, and the source has been emptied": {func(f, p *image) {
 			*p = restoredFrom(1, *p)
 			f.Topics = nil
-		}, Ignore, Ignore},
+		}, Ignore, Refuse},
 		"recovered and empty": {func(_, p *image) {
 			p.Predecessors = []partition.UUID{{1}}
 			p.Topics = nil
-		}, Ignore, Ignore},
+		}, Ignore, Refuse},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for silence, want := range map[time.Duration]Move{ForeignClusterDelay - 1: tt.atOnce, ForeignClusterDelay: tt.afterWait} {
@@ -159,19 +148,18 @@ func TestLineageDecidesOnFormerCluster(t *testing.T) {
 	}
 }
 
-func TestDivertedClientIgnoresSourceOfEitherCluster(t *testing.T) {
-	for _, restored := range []int{0, 1} {
-		c, images := newTestClient(), []partition.Image{imageOf(2), imageOf(3)}
-		images[0].Age = 0
-		images[restored] = restoredFrom(1, images[restored])
-		require.Equal(t, Replace, c.receive(time.Second, images[0]))
-		require.Equal(t, Divert, c.receive(time.Hour, images[1]))
-		require.Equal(t, Ignore, c.receive(time.Hour, imageOf(1)))
+func TestLineageReturnsToFormerClusterOnlyAtSeedOrOwnAddress(t *testing.T) {
+	for addr, want := range map[string]Move{imageOf(2).Brokers[0].Addr: Replace, "elsewhere": Refuse} {
+		c, former, present := newTestClient(), imageOf(1), imageOf(2)
+		present.Age = 0
+		require.Equal(t, Replace, c.receive(time.Second, present))
+		former.Brokers[0].Addr = addr
+		require.Equal(t, want, c.step(time.Hour, Response{Image: &former, AllFailed: true}), addr)
 	}
 }
 
 func TestBrokerWithoutClusterIsNoContact(t *testing.T) {
 	c := newTestClient()
 	require.Equal(t, Stay, c.Step(c.now.Add(time.Hour), &c.current, Response{Image: &partition.Image{}}))
-	require.Equal(t, Divert, c.receive(ForeignClusterDelay, imageOf(2)))
+	require.Equal(t, Refuse, c.receive(ForeignClusterDelay, imageOf(2)))
 }

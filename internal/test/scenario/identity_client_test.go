@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,30 +33,32 @@ func TestAdminRequestDoesNotReachAnotherCluster(t *testing.T) {
 	})
 }
 
-func TestClientIgnoresUnrelatedClusterForAMinuteAndThenReturns(t *testing.T) {
+func TestClientNeverMovesToUnrelatedCluster(t *testing.T) {
 	withNamedNetwork(t, func(t *testing.T, n *namedNetwork) {
 		other, own := n.startSite("other", 1, 1), n.startSite("own", 1, 1)
 		client := own.dial(own.addr(1))
-		n.point(own.addr(1), other.addr(1))
-		require.Error(t, own.send(client, "refused", 55*time.Second))
-		require.NotContains(t, own.logs.String(), "level=ERROR")
+		for outage := range 2 {
+			n.point(own.addr(1), other.addr(1))
+			require.Error(t, own.send(client, "refused", 50*time.Second))
+			require.Equal(t, outage, strings.Count(own.logs.String(), "level=ERROR"))
 
-		time.Sleep(10 * time.Second)
-		require.Contains(t, own.logs.String(), `level=ERROR msg="cluster unreachable`)
-		own.mustSend(client, "diverted")
+			time.Sleep(10 * time.Minute)
+			require.Equal(t, outage+1, strings.Count(own.logs.String(), `level=ERROR msg="cluster unreachable`))
+			require.ErrorContains(t, own.send(client, "refused", 10*time.Second), "leads to another cluster, "+other.client(1).Cluster().ID)
 
-		n.point(own.addr(1), own.addr(1))
-		time.Sleep(3 * time.Second)
-		own.mustSend(client, "returned")
-		other.requireValues(1, "other", "diverted")
-		own.requireValues(1, "own", "returned")
+			n.point(own.addr(1), own.addr(1))
+			time.Sleep(3 * time.Second)
+			own.mustSend(client, "returned")
+		}
+		other.requireValues(1, "other")
+		own.requireValues(1, "own", "returned", "returned")
 	})
 }
 
 // The own cluster is stopped meanwhile, so its coordinator still has the group's member when it returns.
 func TestProducerConsumersAndTransactorContinueAfterClientReturns(t *testing.T) {
 	withNamedNetwork(t, func(t *testing.T, n *namedNetwork) {
-		other, own := n.startSite("other", 1, 1), n.startSite("own", 1, 1)
+		own := n.startSite("own", 1, 1)
 		client := own.dial(own.addr(1))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
@@ -92,10 +95,14 @@ func TestProducerConsumersAndTransactorContinueAfterClientReturns(t *testing.T) 
 
 		exercise("before")
 		own.stop(1)
-		n.point(own.addr(1), other.addr(1))
-		time.Sleep(70 * time.Second)
-		exercise("diverted")
+		time.Sleep(time.Second)
+		replacement := n.startSite("new", 1, 1)
+		n.point(own.addr(1), replacement.addr(1))
+		time.Sleep(10 * time.Second)
+		exercise("replaced")
+		replacement.stop(1)
 		n.point(own.addr(1), own.addr(1))
+		time.Sleep(time.Minute)
 		own.start(1)
 		time.Sleep(3 * time.Second)
 		exercise("returned")
@@ -104,16 +111,24 @@ func TestProducerConsumersAndTransactorContinueAfterClientReturns(t *testing.T) 
 	})
 }
 
-func TestClientFollowsUnrelatedClusterOnlyThroughSeed(t *testing.T) {
-	withNamedNetwork(t, func(t *testing.T, n *namedNetwork) {
-		other, own := n.startSite("other", 1, 1), n.startSite("own", 1, 1)
-		n.point("seed", own.addr(1))
-		client := own.dial("seed")
-		own.stop(1)
-		n.point(own.addr(1), other.addr(1))
-		require.Error(t, own.send(client, "refused", 3*time.Minute))
-		other.requireValues(1, "other")
-	})
+func TestErrorNamesUnrelatedClusterAtAnyAddress(t *testing.T) {
+	for _, misdirected := range []string{"seed", "broker"} {
+		t.Run(misdirected, func(t *testing.T) {
+			withNamedNetwork(t, func(t *testing.T, n *namedNetwork) {
+				other, own := n.startSite("other", 1, 1), n.startSite("own", 1, 1)
+				n.point("seed", own.addr(1))
+				client := own.dial("seed")
+				own.stop(1)
+				if misdirected == "seed" {
+					n.point("seed", other.addr(1))
+				} else {
+					n.point(own.addr(1), other.addr(1))
+				}
+				require.ErrorContains(t, own.send(client, "refused", 3*time.Minute), "leads to another cluster, "+other.client(1).Cluster().ID)
+				other.requireValues(1, "other")
+			})
+		})
+	}
 }
 
 func TestClientFollowsReplacementAtOnceAndStaysWithRestore(t *testing.T) {
