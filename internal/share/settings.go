@@ -44,11 +44,11 @@ type Definition struct {
 // Definitions lists the settings of a share group.
 var Definitions = [settingCount]Definition{
 	settingOffsetReset: {
-		Name: "share.auto.offset.reset", Default: "latest", Choices: []string{"earliest", "latest", byDurationPrefix + "PT1H"},
+		Name: "share.auto.offset.reset", Default: "earliest", Choices: []string{"earliest", "latest", byDurationPrefix + "PT1H"},
 		Documentation: "Where the group starts in a partition that is older than the group.",
 	},
 	settingIsolation: {
-		Name: "share.isolation.level", Default: "read_uncommitted", Choices: []string{"read_committed", "read_uncommitted"},
+		Name: "share.isolation.level", Default: "read_committed", Choices: []string{"read_committed", "read_uncommitted"},
 		Documentation: "Whether the group receives the records of open and aborted transactions.",
 	},
 	settingLockDuration: {
@@ -174,8 +174,11 @@ type Config struct {
 
 // Config parses valid settings.
 func (s Settings) Config() Config {
+	for i, d := range Definitions {
+		s[i] = cmp.Or(s[i], d.Default)
+	}
 	number := func(i int) int {
-		n, _ := strconv.Atoi(cmp.Or(s[i], Definitions[i].Default))
+		n, _ := strconv.Atoi(s[i])
 		return n
 	}
 	duration := func(i int) time.Duration { return time.Duration(number(i)) * time.Millisecond }

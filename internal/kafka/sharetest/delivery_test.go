@@ -101,8 +101,27 @@ func TestFetchWithAcknowledgementsWaitsForOneFsync(t *testing.T) {
 	}
 }
 
+func TestNewGroupGetsWaitingRecords(t *testing.T) {
+	run(t, 1, func(_ *testing.T, f *fixture) {
+		f.produce("w")
+		f.join("a", 1).expect("w1")
+	})
+}
+
+func TestStoredPositionOutlastsChangeOfStart(t *testing.T) {
+	run(t, 1, func(t *testing.T, f *fixture) {
+		require.Zero(t, f.configure("mail", "auto.offset.reset=latest"))
+		f.produce("w")
+		f.start("a", 1).leave()
+		require.Zero(t, f.configure("mail", "auto.offset.reset=earliest"))
+		f.produce("x")
+		f.join("b", 1).expect("x1")
+	})
+}
+
 func TestFirstPositionSurvivesPowerCut(t *testing.T) {
 	run(t, 1, func(t *testing.T, f *fixture) {
+		require.Zero(t, f.configure("mail", "auto.offset.reset=latest"))
 		f.produce("w")
 		f.start("a", 1)
 		f.produce("x")
@@ -115,6 +134,7 @@ func TestFirstPositionSurvivesPowerCut(t *testing.T) {
 func TestWorkerThatStartsBeforeItsTopicSkipsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, samsatest.Config{})
+		require.Zero(t, f.configure("mail", "auto.offset.reset=latest"))
 		w := f.join("a", 1)
 		require.NoError(t, f.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "jobs", Partitions: 3}))
 		f.produce("x")
@@ -142,9 +162,17 @@ func TestLargeBatchIsNotSentToEachWorker(t *testing.T) {
 	})
 }
 
-func TestReadCommittedGroupGetsOnlyCommittedRecordsAndEndsWithoutLag(t *testing.T) {
+func TestGroupGetsOnlyCommittedRecordsAndEndsWithoutLag(t *testing.T) {
+	for name, configs := range map[string][]string{"defaults": nil, "from the end": {"auto.offset.reset=latest"}} {
+		t.Run(name, func(t *testing.T) { testOnlyCommittedRecords(t, configs) })
+	}
+}
+
+func testOnlyCommittedRecords(t *testing.T, configs []string) {
 	run(t, 3, func(t *testing.T, f *fixture) {
-		require.Zero(t, f.configure("mail", "isolation.level=read_committed"))
+		if configs != nil {
+			require.Zero(t, f.configure("mail", configs...))
+		}
 		w := f.join("a", 1)
 		transactor, err := f.Client().NewTransactor(samsa.TransactorConfig{})
 		require.NoError(t, err)

@@ -3,6 +3,21 @@ package differential
 // shareDifferences is like differences, for share groups. docs/kafka/share-groups.md shows the list.
 var shareDifferences = []difference{
 	{
+		// Kafka can be configured in the same way, so clients cope. The same holds for the next entry.
+		behavior: "`share.auto.offset.reset` defaults to `earliest`",
+		reason:   "With Kafka's `latest`, a new group skips the jobs that wait for its first worker",
+		mismatches: []string{
+			`DescribeConfigs v4 * .Resources[g].Configs[share.auto.offset.reset]*.Value: Kafka latest, Samsa earliest`,
+			`ShareFetch v2 "a: by default, a record between the join and the first fetch" *.Records: Kafka default, Samsa "0:a 1:b 2: 3: 4:a"`,
+			`ShareFetch v2 "a: by default, a record between the join and the first fetch" *.AcquiredRecords[0]: Kafka absent, Samsa present`,
+		},
+	},
+	{
+		behavior:   "`share.isolation.level` defaults to `read_committed`",
+		reason:     "With Kafka's `read_uncommitted`, workers run the jobs of aborted transactions",
+		mismatches: []string{`DescribeConfigs v4 * .Resources[g].Configs[share.isolation.level]*.Value: Kafka read_uncommitted, Samsa read_committed`},
+	},
+	{
 		behavior: "Every member is assigned all partitions of its topics. So its epoch does not change with other members, and there are no configs for an assignor",
 		reason:   "No record waits for a slow or dead member, and nothing is rebalanced",
 		mismatches: []string{
@@ -60,8 +75,8 @@ var shareDifferences = []difference{
 			`DescribeShareGroupOffsets v1 "after * a topic" .Groups[g].Topics[*]: Kafka present, Samsa absent`,
 			`DescribeShareGroupOffsets * "before the first acknowledgement" *.StartOffset: Kafka -1, Samsa default`,
 			`DescribeShareGroupOffsets v1 "before the first acknowledgement" *.Lag: Kafka default, Samsa 10`,
-			`DescribeShareGroupOffsets v1 "after the first fetch" *.StartOffset: Kafka -1, Samsa 5`,
-			`DescribeShareGroupOffsets v1 "after the first fetch" *.Lag: Kafka default, Samsa 0`,
+			`DescribeShareGroupOffsets v1 "after the first fetch" *.StartOffset: Kafka -1, Samsa default`,
+			`DescribeShareGroupOffsets v1 "after the first fetch" *.Lag: Kafka default, Samsa 5`,
 			`DescribeShareGroupOffsets * "the start offset has advanced" *.StartOffset: Kafka default, Samsa 5`,
 			`DescribeShareGroupOffsets * "the start offset has advanced to the end" *.StartOffset: Kafka 5, Samsa 10`,
 			`DescribeShareGroupOffsets v1 "beyond the end" *.Lag: Kafka -93, Samsa 0`,
