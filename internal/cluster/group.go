@@ -147,7 +147,8 @@ func (r *Router) Evict(ctx context.Context, name, member string) error {
 	return err
 }
 
-// CommittedTopics returns the sorted names of the topics in which a group has committed offsets.
+// CommittedTopics returns the sorted names of the topics in which a group has committed offsets,
+// or partitions that count as lag although it has not started them.
 func (r *Router) CommittedTopics(ctx context.Context, name string) ([]string, error) {
 	info, err := r.DescribeGroup(ctx, name)
 	if err == nil {
@@ -156,9 +157,13 @@ func (r *Router) CommittedTopics(ctx context.Context, name string) ([]string, er
 	if err != nil {
 		return nil, err
 	}
-	var names []string
+	ids := slices.Clone(info.Unstarted)
 	for _, c := range info.Commits {
-		if t, ok := r.View.TopicByID(c.ID.Topic); ok {
+		ids = append(ids, c.ID)
+	}
+	var names []string
+	for _, id := range ids {
+		if t, ok := r.View.TopicByID(id.Topic); ok {
 			names = append(names, t.Config.Name)
 		}
 	}

@@ -163,7 +163,6 @@ func (s *snapshot) evaluateProgress(g *Group) {
 			cause, remedy = "the group has no members", fmt.Sprintf("Start process %s, or see in its log why it is paused. If it is no longer used, remove it as docs/reference/processes.md describes.", formatGroup(process))
 		case len(g.Members) == 0:
 			cause, remedy = "the group has no members", fmt.Sprintf("Start its consumers. If the group is no longer used, not even as a FormerGroup, run `samsa group delete %s`.", word)
-			remedy += remedyForNewTopics(g, stalled)
 		case !assigned:
 			cause, remedy = "no member consumes them", remedyForUnassigned(g.Name, stalled)
 		default:
@@ -192,28 +191,6 @@ func remedyForUnassigned(name string, stalled []samsa.TopicPartition) string {
 		return remedy
 	}
 	return fmt.Sprintf("%s If the group no longer reads it, run `samsa group delete-offsets %s %s`.", remedy, shellWord(name), topicArguments(sources))
-}
-
-// remedyForNewTopics returns a further sentence if the group has no committed offset in the topic of a
-// stalled partition, because a reset without topics omits that topic. stalled must be sorted.
-func remedyForNewTopics(g *Group, stalled []samsa.TopicPartition) string {
-	committed := make(map[string]bool)
-	for _, p := range g.Partitions {
-		if p.Committed >= 0 {
-			committed[p.Topic] = true
-		}
-	}
-	var names []string
-	for _, tp := range stalled {
-		if !committed[tp.Topic] && !group.IsRequeueTopic(g.Name, tp.Topic) {
-			names = append(names, tp.Topic)
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return fmt.Sprintf(" To skip the records of a topic in which it has no offsets yet, name that topic: `samsa group reset %s %s -to end`.",
-		shellWord(g.Name), topicArguments(slices.Compact(names)))
 }
 
 // topicArguments returns the name of a single topic for a command line, or else a placeholder.

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/share"
@@ -26,6 +28,16 @@ type groupPageData struct {
 	Cron          cronInfo
 	CronRequested bool                // the visitor has just requested a run
 	HandlerStats  []handle.TopicStats // statistics of this process's handlers
+}
+
+// NewTopics returns the topics that a reset covers although the group has no committed offset in them.
+func (g groupPageData) NewTopics() []string {
+	committed := make(map[string]bool)
+	for _, p := range g.Partitions {
+		committed[p.Topic] = committed[p.Topic] || p.Committed >= 0
+	}
+	maps.DeleteFunc(committed, func(topic string, has bool) bool { return has || group.IsRequeueTopic(g.Name, topic) })
+	return slices.Sorted(maps.Keys(committed))
 }
 
 // A groupPartitionRow shows a group's progress in one partition.
