@@ -30,7 +30,11 @@ type ACL struct {
 	Prefixed bool   // the ACL covers all resources whose names start with Name
 
 	Operation ACLOperation
-	Deny      bool
+
+	// Deny overrides all ACLs that allow. Dead letters, retries, requeued records and the inboxes of processes are
+	// copies of other topics' records. So a principal that is denied reading any topic may read those only by an
+	// ACL that names them, as [MayHandle] does, and not by a shorter prefix or "*".
+	Deny bool
 }
 
 // A ResourceType is the kind of resource that an [ACL] covers.
@@ -98,6 +102,8 @@ func (c *Client) Permissions(ctx context.Context) (Permissions, error) {
 
 // CreateACLs adds ACLs to the cluster's metadata: all of them, or none. An ACL that exists is not an error. When
 // the call returns, all reachable brokers have the change. A cluster holds up to 20,000 ACLs in 896 KiB.
+//
+// A denial fails with [ErrUnsupported] while ACLs are not enforced, so call [Client.EnforceACLs] first.
 //
 // Like every change of the policy, it needs [ACLAlter] on the cluster, and [OpOperate] from [Config.Authorize].
 // It fails with [ErrUnsupported] on Apache Kafka, and while a broker runs a release without ACLs. If the release of

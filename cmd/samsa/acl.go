@@ -34,7 +34,7 @@ func (c *invocation) readPermissions() (samsa.Permissions, error) {
 	return p, explainACLError(err)
 }
 
-// reportACLChange prints the outcome of a change, and warns if it has no effect yet or a denial is defeated.
+// reportACLChange prints the outcome of a change, and warns if it has no effect yet.
 func (c *invocation) reportACLChange(err error, format string, args ...any) error {
 	if err != nil {
 		return c.wrapChangeError(explainACLError(err))
@@ -44,7 +44,6 @@ func (c *invocation) reportACLChange(err error, format string, args ...any) erro
 	if c.aclStatus() != aclsEnforced && unexported.Router(c.client).BrokerRequiringACLs(c.ctx) == partition.NoBroker {
 		c.Warn(notEnforcedWarning)
 	}
-	c.warnOfDefeatedDenials("")
 	return nil
 }
 
@@ -196,9 +195,6 @@ func enforceACLs(*flagSet) func(*invocation) error {
 			return c.wrapChangeError(err)
 		}
 		c.PrintInfo("ACLs are %s", result)
-		if on {
-			c.warnOfDefeatedDenials("")
-		}
 		return nil
 	}
 }

@@ -47,14 +47,13 @@ func listACLs(f *flagSet) func(*invocation) error {
 		if !p.Enforced && len(p.ACLs) > 0 {
 			c.Warn(notEnforcedWarning)
 		}
-		var principal string
 		if len(c.args) > 0 {
-			if principal, err = cli.ParsePrincipal(c.args[0]); err != nil {
+			principal, err := cli.ParsePrincipal(c.args[0])
+			if err != nil {
 				return err
 			}
 			p.ACLs = slices.DeleteFunc(p.ACLs, func(a samsa.ACL) bool { return a.Principal != principal && a.Principal != acl.AnyUser })
 		}
-		c.warnOfDefeatedDenials(principal)
 		p.SuperUsers, p.ACLs = append([]string{}, p.SuperUsers...), append([]samsa.ACL{}, p.ACLs...) // not null in JSON
 		policy := policyJSON{p, append([]samsa.Grant{}, p.Grants()...)}
 		if granted := c.expandGrants(policy); !*all && !c.JSON {

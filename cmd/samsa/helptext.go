@@ -148,8 +148,8 @@ It refuses a group with a plain consumer, or a handler of release 0.4.0 or earli
 		examples: []string{"samsa group resume mail"},
 	},
 	"group reset": {
-		details: `A TOPIC may also be one partition, such as orders/3. The default is all topics with committed offsets. Stop the
-group's members first.
+		details: `A TOPIC may also be one partition, such as orders/3. The default is all topics with committed offsets, and the new
+ones that count as lag. Stop the group's members first.
 
 If you name topics and the group does not exist, it is created. An offset outside the partition is rejected.`,
 		examples: []string{"samsa group reset mail -to 1h", "samsa group reset mail orders/3 -to 743"},
@@ -210,7 +210,8 @@ has none. OPERATION and NAME may be lists with commas. For a service, prefer sam
 	},
 	"acl deny": {
 		details: `The arguments are those of samsa acl allow. A denial overrides all ACLs and grants, except for a super user.
-It does not cover the copies of a topic's records among a group's dead letters and retries; a warning names those.`,
+It is refused while ACLs are not enforced. A principal that is denied reading any topic may read dead letters,
+retries and inboxes only by an ACL that names them, as the grant handle does.`,
 		examples: []string{"samsa acl deny ann read topic shop.cards"},
 	},
 	"acl remove": {

@@ -38,6 +38,11 @@ func (c Change) Validate() error {
 	return checkLimits(len(entries), len(superUsers), size)
 }
 
+// CreatesDenial reports whether c creates an ACL that denies.
+func (c Change) CreatesDenial() bool {
+	return slices.ContainsFunc(c.Create, func(e Entry) bool { return e.Deny })
+}
+
 // CheckLimits returns an error if p is larger than a request may make it.
 func (p *Policy) CheckLimits() error {
 	if p == nil {
@@ -91,11 +96,17 @@ func (p *Policy) changeEntries(add, remove []Entry) {
 		delete(removed, e)
 		if !p.rules.contains(e) {
 			p.rules, p.count, p.size = p.rules.with(newRule(e)), p.count+1, p.size+e.size()
+			if e.deniesTopicRead() {
+				p.topicReadDenials = p.topicReadDenials.with(newRule(e))
+			}
 		}
 	}
 	for _, e := range remove {
 		if removed[e] && p.rules.contains(e) {
 			p.rules, p.count, p.size = p.rules.without(e), p.count-1, p.size-e.size()
+			if e.deniesTopicRead() {
+				p.topicReadDenials = p.topicReadDenials.without(e)
+			}
 		}
 	}
 }

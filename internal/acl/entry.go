@@ -218,6 +218,10 @@ func quoteUnlessPlain(s string) string {
 
 func (e *Entry) isWildcard() bool { return !e.Prefixed && e.Resource.Name == Wildcard }
 
+func (e *Entry) deniesTopicRead() bool {
+	return e.Deny && e.Resource.Type == Topic && e.coversOperation(Read)
+}
+
 // coversName reports whether the resource pattern of e matches a name.
 func (e *Entry) coversName(name string) bool {
 	if e.Prefixed {

@@ -11,11 +11,12 @@ import (
 // A Policy is a set of ACLs and super users, and the switch that enforces them. It is immutable, and safe for
 // concurrent use. A nil *Policy is empty and not enforced. [Policy.Apply] derives all others from it.
 type Policy struct {
-	enforced   bool
-	superUsers []string // sorted
-	rules      *tree
-	count      int // of rules
-	size       int // an upper bound of the encoded entries and super users, in bytes
+	enforced         bool
+	superUsers       []string // sorted
+	rules            *tree
+	topicReadDenials *tree // a subset of rules
+	count            int   // of rules
+	size             int   // an upper bound of the encoded entries and super users, in bytes
 }
 
 // Enforced reports whether the policy restricts anybody.
@@ -112,7 +113,7 @@ func (p *Policy) visitApplicable(c Caller, op Operation, resource Resource, visi
 // AllowsAny reports whether c may perform op on some resource of type t, which need not exist. It is Kafka's
 // authorizeByResourceType, except that implied operations count. Kafka uses it only for Write, which none implies.
 func (p *Policy) AllowsAny(c Caller, op Operation, t ResourceType) bool {
-	return !p.restricts(c) || p.findRule(c, op, t, func(allow *rule) bool {
+	return !p.restricts(c) || p.rules.findRule(c, op, t, func(allow *rule) bool {
 		if allow.Deny {
 			return false
 		}
@@ -127,7 +128,7 @@ func (p *Policy) AllowsAny(c Caller, op Operation, t ResourceType) bool {
 
 // AllowsAll reports whether c may perform op on every resource of type t, whatever its name.
 func (p *Policy) AllowsAll(c Caller, op Operation, t ResourceType) bool {
-	return !p.restricts(c) || p.findRule(c, op, t, (*rule).isWildcard) != nil && p.findRule(c, op, t, (*rule).denies) == nil
+	return !p.restricts(c) || p.rules.findRule(c, op, t, (*rule).isWildcard) != nil && p.rules.findRule(c, op, t, (*rule).denies) == nil
 }
 
 // CheckAll is like [Policy.AllowsAll], but returns an error that names the missing permission.
@@ -135,7 +136,7 @@ func (p *Policy) CheckAll(c Caller, op Operation, t ResourceType) error {
 	if p.AllowsAll(c, op, t) {
 		return nil
 	}
-	return missingPermission(c, op, Resource{t, Wildcard}, p.findRule(c, op, t, (*rule).denies))
+	return missingPermission(c, op, Resource{t, Wildcard}, p.rules.findRule(c, op, t, (*rule).denies))
 }
 
 // NamesExactly reports whether an ACL with neither a prefix nor the wildcard allows c to perform op on a resource.
@@ -147,16 +148,36 @@ func (p *Policy) NamesExactly(c Caller, op Operation, resource Resource) (found 
 	return found
 }
 
+// CheckCopies protects a topic that holds copies of other topics' records. Its name does not reveal their
+// source, so a caller that is denied reading any topic may read it only by an ACL that names it: exactly, or
+// with a prefix that includes stem. CheckCopies returns an error if only a broader ACL allows the read.
+func (p *Policy) CheckCopies(c Caller, topic, stem string) error {
+	resource := Resource{Topic, topic}
+	if !p.restricts(c) || p.topicReadDenials.findRule(c, Read, Topic, (*rule).denies) == nil || !p.Allows(c, Read, resource) {
+		return nil
+	}
+	named := false
+	p.visitApplicable(c, Read, resource, func(r *rule) {
+		named = named || strings.HasPrefix(r.Resource.Name, stem)
+	})
+	if named {
+		return nil
+	}
+	// The error omits the denial, whose topic may be hidden from the caller.
+	return fmt.Errorf("%w: the topic holds copies of other topics' records, and the principal has a denial of reading a topic, "+
+		"so a prefix or %q does not cover it; allow it by name", missingPermission(c, Read, resource, nil), Wildcard)
+}
+
 // CheckPrefix returns an error unless c may perform op on every resource whose name begins with that of prefix.
 func (p *Policy) CheckPrefix(c Caller, op Operation, prefix Resource) error {
 	if !p.restricts(c) {
 		return nil
 	}
 	coversAll := func(r *rule) bool { return (r.Prefixed || r.isWildcard()) && r.coversName(prefix.Name) }
-	denial := p.findRule(c, op, prefix.Type, func(r *rule) bool {
+	denial := p.rules.findRule(c, op, prefix.Type, func(r *rule) bool {
 		return r.Deny && (coversAll(r) || strings.HasPrefix(r.Resource.Name, prefix.Name))
 	})
-	if denial == nil && p.findRule(c, op, prefix.Type, coversAll) != nil {
+	if denial == nil && p.rules.findRule(c, op, prefix.Type, coversAll) != nil {
 		return nil
 	}
 	return missingPermission(c, op, Resource{prefix.Type, prefix.Name + "**"}, denial)
@@ -169,7 +190,7 @@ func (p *Policy) AppendRules(w *wire.Writer, c Caller, op Operation, t ResourceT
 	if !p.restricts(c) {
 		return
 	}
-	p.findRule(c, op, t, func(r *rule) bool {
+	p.rules.findRule(c, op, t, func(r *rule) bool {
 		r.encode(w)
 		return false
 	})
@@ -177,11 +198,11 @@ func (p *Policy) AppendRules(w *wire.Writer, c Caller, op Operation, t ResourceT
 
 func (r *rule) denies() bool { return r.Deny }
 
-// findRule returns a rule for c, op and some resource of type t that satisfies a predicate, or nil.
-func (p *Policy) findRule(c Caller, op Operation, t ResourceType, predicate func(*rule) bool) (found *rule) {
+// findRule returns a rule for c, op and some resource of a type that satisfies a predicate, or nil.
+func (t *tree) findRule(c Caller, op Operation, resourceType ResourceType, predicate func(*rule) bool) (found *rule) {
 	for _, principal := range [...]string{c.Principal, AnyUser} {
-		p.rules.ascend(&key{principal, Resource{Type: t}}, func(r *rule) bool {
-			if found != nil || r.Principal != principal || r.Resource.Type != t {
+		t.ascend(&key{principal, Resource{Type: resourceType}}, func(r *rule) bool {
+			if found != nil || r.Principal != principal || r.Resource.Type != resourceType {
 				return false
 			}
 			if r.coversOperation(op) && r.coversHost(c.Host) && predicate(r) {

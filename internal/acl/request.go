@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/samsalog/samsa/transport/wire"
@@ -22,6 +23,15 @@ type ChangeRequest struct {
 	// Sender is nil if the client is not subject to ACLs. Only that fact is encoded, and the broker fills in the
 	// identity. It serves [ChangeRequest.CheckLockout], and plays no part in authorization.
 	Sender *Caller
+}
+
+// CheckDenials returns an error if m creates a denial that the resulting policy would not enforce. A restore
+// may do so, because it reproduces a policy as it was.
+func (m *ChangeRequest) CheckDenials(next *Policy) error {
+	if m.Restore || next.Enforced() || !m.Change.CreatesDenial() {
+		return nil
+	}
+	return errors.New("a denial would have no effect, because ACLs are not enforced; run `samsa acl enforce on` or call Client.EnforceACLs first")
 }
 
 // CheckLockout returns an error if the step from old to next switches enforcement on, and leaves the sender

@@ -61,6 +61,9 @@ func (s *Server) handleChangeACLs(ctx context.Context, req acl.ChangeRequest) pa
 	case !s.metadataView.confirmMetadataIsCurrent(ctx): // a deposed controller might find nothing to change
 		return partition.ChangeResponse{Code: partition.NotController, Controller: s.metadataView.Controller()}
 	}
+	if req.Change.CreatesDenial() && req.Change.Enforce == nil && !req.Restore && s.enforcementIsPending(ctx) {
+		req.Change.Enforce = new(true) // otherwise a denial right after the start would race with keepEnforcementOn
+	}
 	if on := req.Change.Enforce; on != nil {
 		if err := s.checkSwitch(ctx, *on); err != nil {
 			return partition.ChangeResponse{Code: partition.Unsupported, Text: err.Error()}
@@ -81,10 +84,7 @@ func (s *Server) checkSwitch(ctx context.Context, on bool) error {
 	if on {
 		return s.cfg.Groups.peers.PollACLs(ctx, 0)
 	}
-	requiring := s.cfg.ID
-	if !s.cfg.RequireACLs {
-		requiring = s.cfg.Groups.peers.BrokerRequiringACLs(ctx)
-	}
+	requiring := s.brokerRequiringACLs(ctx)
 	if requiring == partition.NoBroker {
 		return nil
 	}

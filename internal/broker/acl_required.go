@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/partition"
 )
 
 // This file implements Config.RequireACLs. The broker's own enforcement depends on nothing in the metadata, so it
@@ -61,6 +62,20 @@ func (s *Server) keepEnforcementOn(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// brokerRequiringACLs returns a running broker that has Config.RequireACLs, or NoBroker.
+func (s *Server) brokerRequiringACLs(ctx context.Context) partition.BrokerID {
+	if s.cfg.RequireACLs {
+		return s.cfg.ID
+	}
+	return s.cfg.Groups.peers.BrokerRequiringACLs(ctx)
+}
+
+// enforcementIsPending reports whether a broker requires ACLs, but has not yet switched them on for the cluster.
+func (s *Server) enforcementIsPending(ctx context.Context) bool {
+	stored, _ := s.cfg.Node.ACLs()
+	return !(*acl.Policy)(stored).Enforced() && s.brokerRequiringACLs(ctx) != partition.NoBroker
 }
 
 // awaitsRestoredACLs reports whether a recovery from a backup may be about to replace an empty policy. Clients

@@ -15,7 +15,6 @@ import (
 // A Subscription lists the topics that a group reads: those of its members, and those in which it has commits.
 type Subscription struct {
 	Group  string
-	Share  bool
 	Topics []string // sorted; omits those that the client may not describe
 	Err    error    // why the topics are unknown
 }
@@ -33,7 +32,7 @@ func (r *Router) Subscriptions(ctx context.Context) ([]Subscription, error) {
 	all := make([]Subscription, len(names))
 	parallel.ForEach(len(names), parallel.MaxRequests, func(i int) {
 		info, err := r.DescribeGroup(ctx, names[i])
-		all[i] = Subscription{Group: names[i], Share: info.Share, Topics: r.topicsOf(info)}
+		all[i] = Subscription{Group: names[i], Topics: r.topicsOf(info)}
 		// On Apache Kafka, a share group is listed, but unknown to the requests that describe groups.
 		deleted := errors.Is(err, partition.UnknownGroup) && !r.IsKafka()
 		if err != nil && !deleted {

@@ -83,6 +83,9 @@ func (c *conn) handleCreateACLs(ctx context.Context, req *kmsg.CreateACLsRequest
 		return resp
 	}
 	code, text := aclError(c.listener.router.ChangeACLs(ctx, change))
+	if code == errcode.UnsupportedVersion && change.CreatesDenial() && !c.policy.Enforced() {
+		code = errcode.SecurityDisabled // Kafka's response if it has no authorizer
+	}
 	for i := range resp.Results {
 		if result := &resp.Results[i]; result.ErrorCode == 0 {
 			result.ErrorCode, result.ErrorMessage = code, text

@@ -86,7 +86,7 @@ func (c *conn) checkACL(p permission, alternatives ...permission) int16 {
 
 // aclAllows is like checkACL, but logs nothing.
 func (c *conn) aclAllows(p permission) bool {
-	return c.policy.Allows(c.caller, p.op, p.resource) && cluster.CheckDeliveryTarget(c.policy, c.caller, p.op, p.resource) == nil
+	return c.policy.Allows(c.caller, p.op, p.resource) && cluster.CheckSupportingTopic(c.policy, c.caller, p.op, p.resource) == nil
 }
 
 // aclHidesAll reports whether the ACLs would remove every resource of a type from a listing, which then need
@@ -97,7 +97,7 @@ func (c *conn) aclHidesAll(t acl.ResourceType) bool {
 
 // aclError names p, or a permission that p presupposes, if the ACLs do not grant it.
 func (c *conn) aclError(p permission) error {
-	return cmp.Or(cluster.CheckDeliveryTarget(c.policy, c.caller, p.op, p.resource), c.policy.Check(c.caller, p.op, p.resource))
+	return cmp.Or(cluster.CheckSupportingTopic(c.policy, c.caller, p.op, p.resource), c.policy.Check(c.caller, p.op, p.resource))
 }
 
 // callbackAllows reports whether Authorize allows its equivalent of p.

@@ -208,10 +208,10 @@ func TestAllowedRequestAllocatesNothingForACLs(t *testing.T) {
 func TestACLRequestsWorkWithoutEnforcement(t *testing.T) {
 	const anyValue = 1
 	withWireFixture(t, 1, func(t *testing.T, f *wireFixture) {
-		create := func() int16 {
+		create := func(permission kmsg.ACLPermissionType) int16 {
 			return f.roundTrip(&kmsg.CreateACLsRequest{Version: 1, Creations: []kmsg.CreateACLsRequestCreation{{
 				ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "a", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-				Principal: acl.AnyUser, Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeDeny,
+				Principal: acl.AnyUser, Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: permission,
 			}}}).(*kmsg.CreateACLsResponse).Results[0].ErrorCode
 		}
 		describe := func() *kmsg.DescribeACLsResponse {
@@ -222,7 +222,8 @@ func TestACLRequestsWorkWithoutEnforcement(t *testing.T) {
 			all := []kmsg.DeleteACLsRequestFilter{{ResourceType: anyValue, ResourcePatternType: anyValue, Operation: anyValue, PermissionType: anyValue}}
 			return f.roundTrip(&kmsg.DeleteACLsRequest{Version: 1, Filters: slices.Repeat(all, filters)}).(*kmsg.DeleteACLsResponse).Results[0].ErrorCode
 		}
-		require.Zero(t, create())
+		require.Equal(t, errcode.SecurityDisabled, create(kmsg.ACLPermissionTypeDeny))
+		require.Zero(t, create(kmsg.ACLPermissionTypeAllow))
 		require.Zero(t, f.produceTo("a").ErrorCode)
 		require.Equal(t, errcode.InvalidRequest, deleteAll(maxDeletedACLs+1))
 		require.Len(t, describe().Resources, 1)
@@ -230,7 +231,7 @@ func TestACLRequestsWorkWithoutEnforcement(t *testing.T) {
 		require.Empty(t, describe().Resources)
 
 		f.connect(Config{Authorize: denyTopic("")}, memoryBudgetBytes)
-		for _, code := range []int16{create(), describe().ErrorCode, deleteAll(1)} {
+		for _, code := range []int16{create(kmsg.ACLPermissionTypeAllow), describe().ErrorCode, deleteAll(1)} {
 			require.Equal(t, errcode.ClusterAuthorizationFailed, code)
 		}
 	})
@@ -250,6 +251,24 @@ func TestWildcardReadsSchedulerTopicOnlyWithItsTarget(t *testing.T) {
 		f.changeACLs(acl.Change{Create: denial})
 		f.expect(fetch, errcode.TopicAuthorizationFailed)
 		f.enforce(onTopic(acl.Read, jobs))
+		f.expect(fetch)
+	})
+}
+
+func TestPrincipalWithDenialFetchesDeadLettersOnlyByName(t *testing.T) {
+	withWireFixture(t, 1, func(t *testing.T, f *wireFixture) {
+		dead := topics.DeadLetterTopic("pay")
+		require.NoError(t, f.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: dead}))
+		fetch := &kmsg.FetchRequest{Version: 11, ReplicaID: -1, MaxBytes: 1 << 20, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{
+			Topic: dead, Partitions: []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1, PartitionMaxBytes: 1 << 20}},
+		}}}
+		f.enforce(onTopic(acl.Read, acl.Wildcard))
+		f.expect(fetch)
+		denial := grants(onTopic(acl.Read, "a"))
+		denial[0].Deny = true
+		f.changeACLs(acl.Change{Create: denial})
+		f.expect(fetch, errcode.TopicAuthorizationFailed)
+		f.enforce(onTopic(acl.Read, dead))
 		f.expect(fetch)
 	})
 }

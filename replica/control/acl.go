@@ -30,6 +30,9 @@ func (r *changeACLsHandler) respondOrPlanRecords(p *metadataPlan) any {
 		return r.reject(partition.Malformed, "%v", err)
 	}
 	next := current.Apply(r.req.Change)
+	if err := r.req.CheckDenials(next); err != nil {
+		return r.reject(partition.Unsupported, "%v", err)
+	}
 	if next == current {
 		return r.successResponse(t, "")
 	}

@@ -111,7 +111,7 @@
 //	    heartbeat reports that the broker has removed them.
 //	C28 ACLs are stored only at a level at which every broker enforces them. A client cannot switch
 //	    enforcement on unless it could switch it off, and a backup's policy is added to another only
-//	    while the cluster has no topics.
+//	    while the cluster has no topics. Only a backup's policy adds a denial while enforcement is off.
 //	C29 A topic is created or grows only within the limit that each broker reports in its heartbeats,
 //	    counting the earlier records of the entry. Restores, reassignments and internal topics are exempt.
 //	C30 In a Synced topic, a replica that may have missed commits (C12, C25) is preferred to an intact

@@ -49,7 +49,27 @@ func takeCutWithACLs(ctx context.Context, r *cluster.Router, selection []string,
 	}
 	policy, err := readACLs(ctx, r, acl.Topic, acl.Group)
 	c.ACLs = archive.ACLsOf(policy)
+	if err == nil {
+		c.err = cmp.Or(c.err, checkCopiesReadable(ctx, r, c.Topics))
+	}
 	return c, err
+}
+
+// checkCopiesReadable returns an error if a denial keeps the client from the dead letters, retries or inboxes among
+// the selected topics. Those are often empty, so a fetch would reveal that only once they are needed.
+func checkCopiesReadable(ctx context.Context, r *cluster.Router, selected []archive.Topic) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	policy, self, err := r.CachedACLs(ctx)
+	if err != nil || self == nil {
+		return err
+	}
+	for _, t := range selected {
+		if err := cluster.CheckCopies(policy, *self, t.Config.Name); err != nil {
+			return &refusal{partition.Denied, fmt.Sprintf("%v, or run the backup as a principal without a denial", err)}
+		}
+	}
+	return nil
 }
 
 const restoreWithoutACLs = `to restore the topics without their ACLs, set RestoreConfig.Topics to "*"`

@@ -211,3 +211,27 @@ func TestThreeInstancesRecoverACLsAndGrantAtOnce(t *testing.T) {
 		require.Equal(f, want, c.permissions())
 	})
 }
+
+func TestBackupFailsIfDenialCoversDeadLetters(t *testing.T) {
+	run(t, func(f *fixture) {
+		admin := f.asBroker()
+		admin.create(samsa.TopicConfig{Name: "pay.dead"})
+		f.allow("copier", samsa.ACLRead, samsa.ResourceTopic, "*")
+		f.allow("copier", samsa.ACLDescribe, samsa.ResourceGroup, "*")
+		f.allow("copier", samsa.ACLAlter, samsa.ResourceCluster, "")
+		require.NoError(f, admin.client.EnforceACLs(f.ctx, true))
+		copier := f.as("copier")
+		copier.once()
+
+		denial := samsa.ACL{Principal: "copier", Operation: samsa.ACLRead, Resource: samsa.ResourceTopic, Name: "cards", Deny: true}
+		require.NoError(f, admin.client.CreateACLs(f.ctx, denial))
+		for range 2 { // before and after the first dead letter
+			_, err := backup.Once(f.ctx, copier.client, f.store, backup.Config{})
+			require.ErrorIs(f, err, samsa.ErrDenied)
+			require.ErrorContains(f, err, `"pay.dead": the topic holds copies`)
+			admin.send("pay.dead", 0, "letter")
+		}
+		f.allow("copier", samsa.ACLRead, samsa.ResourceTopic, "pay.dead")
+		require.EqualValues(f, 2, copier.once().Records)
+	})
+}

@@ -176,7 +176,8 @@ func (w *writer) takeFindings(u *upkeep) {
 // Every process of a service may call Run with the same store. One of them writes, and another takes over
 // after three intervals. If the brokers authorize the client, it needs [samsa.OpRead] and
 // [samsa.OpDescribe], and [samsa.OpOperate] for the report, for repairs and to delay the commits of transactions.
-// With ACLs, it needs Read on its topics, Alter on the cluster, and Describe on every topic and group.
+// With ACLs, it needs Read on its topics, Alter on the cluster, and Describe on every topic and group. If it is
+// denied reading any topic, it fails unless its ACLs name the dead letters, retries and inboxes that it must copy.
 //
 // # Stopping
 //

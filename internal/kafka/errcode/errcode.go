@@ -50,6 +50,7 @@ const (
 	InvalidTransactionTimeout    int16 = 50
 	ConcurrentTransactions       int16 = 51
 	TransactionalIDAuthFailed    int16 = 53
+	SecurityDisabled             int16 = 54
 	OperationNotAttempted        int16 = 55
 	KafkaStorageError            int16 = 56
 	LogDirNotFound               int16 = 57

@@ -2,20 +2,14 @@ package sharetest
 
 import (
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/handle"
-	"github.com/samsalog/samsa/service/ops/page"
 )
 
 func TestDropKeepsJobIDWhileKafkaClientsReadTheTopic(t *testing.T) {
@@ -61,27 +55,4 @@ func TestDropKeepsJobIDWhileKafkaClientsReadTheTopic(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestPageWarnsIfDeadLettersOfShareGroupDefeatADenial(t *testing.T) {
-	run(t, 1, func(t *testing.T, f *fixture) {
-		w := f.start("a", 1)
-		f.produce("x")
-		w.mark(share.Reject, w.expect("x1")[0]).leave()
-		time.Sleep(time.Second)
-		admin := f.Broker(1).Client()
-		read := func(topic string, deny bool) samsa.ACL {
-			return samsa.ACL{Principal: "ann", Operation: samsa.ACLRead, Resource: samsa.ResourceTopic, Name: topic, Deny: deny}
-		}
-		overview := func() string {
-			response := httptest.NewRecorder()
-			page.New(page.Config{Client: admin}).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/", nil))
-			return response.Body.String()
-		}
-		require.NoError(t, admin.CreateACLs(t.Context(), read("*", false), read("jobs", true)))
-		require.NoError(t, admin.EnforceACLs(t.Context(), true))
-		require.Contains(t, overview(), "samsa acl deny User:ann read topic mail.dead<")
-		require.NoError(t, admin.CreateACLs(t.Context(), read("mail.dead", true)))
-		require.NotContains(t, overview(), "samsa acl deny")
-	})
 }

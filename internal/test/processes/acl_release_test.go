@@ -48,8 +48,8 @@ func (p releaseBinaries) testACLs(t *testing.T) {
 
 	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "hidden"}))
 	require.NoError(t, c.client.CreateACLs(c.ctx, allowEverything...))
-	require.NoError(t, c.client.CreateACLs(c.ctx, samsa.ACL{Principal: "*", Operation: samsa.ACLAll, Resource: samsa.ResourceTopic, Name: "hidden", Deny: true}))
 	require.NoError(t, c.client.EnforceACLs(c.ctx, true))
+	require.NoError(t, c.client.CreateACLs(c.ctx, samsa.ACL{Principal: "*", Operation: samsa.ACLAll, Resource: samsa.ResourceTopic, Name: "hidden", Deny: true}))
 	c.runApplication(p.old, p.new)
 	c.restart(2, p.new, func(id int) { c.shutDownBroker(id); c.requireStartFails(id, p.old) })
 	c.requireStartFails(3, p.old) // broker 3 has an empty data directory

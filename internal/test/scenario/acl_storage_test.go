@@ -32,9 +32,9 @@ var samplePermissions = samsa.Permissions{Enforced: true, SuperUsers: []string{"
 
 func storeSamplePermissions(ctx context.Context, t *testing.T, client *samsa.Client) {
 	t.Helper()
-	require.NoError(t, client.CreateACLs(ctx, samplePermissions.ACLs...))
 	require.NoError(t, client.AddSuperUser(ctx, "admin"))
 	require.NoError(t, client.EnforceACLs(ctx, true))
+	require.NoError(t, client.CreateACLs(ctx, samplePermissions.ACLs...))
 }
 
 func permissionsOf(ctx context.Context, t *testing.T, client *samsa.Client) samsa.Permissions {

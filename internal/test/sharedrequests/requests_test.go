@@ -120,10 +120,10 @@ func TestFramesOfFailedRequestsNeverChange(t *testing.T) {
 
 func TestTopicDeniedByACLsFailsAlone(t *testing.T) {
 	forEachStorage(t, setup{}, func(t *testing.T, s *site) {
+		require.NoError(t, s.admin.EnforceACLs(t.Context(), true))
 		require.NoError(t, s.admin.CreateACLs(t.Context(),
 			samsa.ACL{Principal: "User:*", Resource: samsa.ResourceTopic, Name: "*", Operation: samsa.ACLAll},
 			samsa.ACL{Principal: "User:*", Resource: samsa.ResourceTopic, Name: slow, Operation: samsa.ACLWrite, Deny: true}))
-		require.NoError(t, s.admin.EnforceACLs(t.Context(), true))
 		time.Sleep(time.Second)
 		for _, o := range s.requireOnlySlowDenied() {
 			require.ErrorContains(t, o.err, "lacks the permission Write on")

@@ -14,12 +14,12 @@ func TestMoveFromFailsWhileTheACLsHideASource(t *testing.T) {
 		f.Topics = []string{"orders", "refunds"}
 		f.commit("mail", at("orders", 3), at("refunds", 0))
 		admin := f.cluster.Broker(1).Client()
+		require.NoError(t, admin.EnforceACLs(t.Context(), true))
 		require.NoError(t, admin.CreateACLs(t.Context(),
 			samsa.ACL{Principal: "app", Operation: samsa.ACLAll, Resource: samsa.ResourceGroup, Name: "*"},
 			samsa.ACL{Principal: "app", Operation: samsa.ACLAll, Resource: samsa.ResourceTopic, Name: "*"},
 			samsa.ACL{Principal: "app", Operation: samsa.ACLAll, Resource: samsa.ResourceTopic, Name: "orders", Deny: true},
 		))
-		require.NoError(t, admin.EnforceACLs(t.Context(), true))
 		var err error
 		f.Client, err = f.cluster.DialAs(t.Context(), "app")
 		require.NoError(t, err)

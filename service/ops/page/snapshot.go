@@ -68,7 +68,7 @@ func collectSnapshot(client *samsa.Client, previous *snapshot) *snapshot {
 	wg.Go(func() { s.Report = health.Check(ctx, cfg) })
 	wg.Go(func() { s.resize, s.resizeErr = client.ResizeStatus(ctx) })
 	wg.Wait()
-	s.addSetupWarnings(ctx, client)
+	s.addSetupWarnings()
 	s.clientClosed = isClosed(ctx, client, s.Report)
 	if s.resize.Running && slices.Equal(s.resize.Brokers, previous.resize.Brokers) { // the cluster knows only the remaining work
 		s.resize.Partitions = max(s.resize.Partitions, previous.resize.Partitions)
