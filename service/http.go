@@ -99,7 +99,7 @@ func (p *lazyPage) get() http.Handler {
 }
 
 func (a *App) pageConfig(cfg Config) page.Config {
-	pageCfg := page.Config{Client: a.client, Broker: a.broker, Handlers: &a.stats, HideRecords: !cfg.ShowRecords, EnableJobActions: true, EnablePause: true}
+	pageCfg := page.Config{Client: a.client, Broker: a.broker, Handlers: &a.stats, ShowRecords: cfg.ShowRecords, EnableJobActions: true, EnablePause: true}
 	if cfg.Allow != nil {
 		pageCfg.Allow = func(r *http.Request, action page.Action) error {
 			return cmp.Or(cfg.Allow(r, action), a.instance.Gate.Check())

@@ -24,7 +24,7 @@ func TestCommandAndPageWarnIfDiscardedJobKeepsItsID(t *testing.T) {
 	// onPage posts a form with a field from the view, and returns the view that follows.
 	onPage := func(view, form, field string) func(virtualCLI) string {
 		return func(v virtualCLI) string {
-			site := page.New(page.Config{Client: v.client, EnableJobActions: true, Allow: func(*http.Request, page.Action) error { return nil }})
+			site := page.New(page.Config{Client: v.client, ShowRecords: true, EnableJobActions: true, Allow: func(*http.Request, page.Action) error { return nil }})
 			serve := func(method, target, body string) *httptest.ResponseRecorder {
 				request, response := httptest.NewRequest(method, "/"+target, strings.NewReader(body)), httptest.NewRecorder()
 				request.Header.Set("Content-Type", "application/x-www-form-urlencoded")

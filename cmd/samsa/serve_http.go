@@ -16,7 +16,7 @@ import (
 func newPages(in *host.Instance) *host.VisitorPages {
 	return host.NewVisitorPages(in.Broker, func(client *samsa.Client) http.Handler {
 		return page.New(page.Config{
-			Client: client, Broker: in.Broker, EnableSend: true, EnableJobActions: true, EnablePause: true,
+			Client: client, Broker: in.Broker, ShowRecords: true, EnableSend: true, EnableJobActions: true, EnablePause: true,
 			Allow: func(*http.Request, page.Action) error { return in.Gate.Check() },
 		})
 	})

@@ -54,7 +54,7 @@ func TestFailedRecordsBecomeDeadLettersThatOperatorsSee(t *testing.T) {
 		require.Equal(t, 2, report.Groups[0].DeadLetters)
 		require.Zero(t, report.Groups[0].Lag)
 		require.NotContains(t, fmt.Sprint(report.Problems), "send-back")
-		site := page.New(page.Config{Client: f.Client(), Allow: func(*http.Request, page.Action) error { return nil }})
+		site := page.New(page.Config{Client: f.Client(), ShowRecords: true, Allow: func(*http.Request, page.Action) error { return nil }})
 		for query, want := range map[string]string{"group=mail": ">shared", "letters=mail": "2 dead letters"} {
 			response := httptest.NewRecorder()
 			site.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://localhost/?"+query, nil))

@@ -25,7 +25,7 @@ func withEnforcedACLs(t *testing.T, test func(t *testing.T, admin *testSite, as 
 	synctest.Test(t, func(t *testing.T) {
 		broker := samsatest.Start(t, 3).Broker(1)
 		newPage := func(c *samsa.Client) http.Handler {
-			return page.New(page.Config{Client: c, Broker: broker, Allow: allowAll, EnableSend: true, EnableJobActions: true, EnablePause: true})
+			return page.New(page.Config{Client: c, ShowRecords: true, Broker: broker, Allow: allowAll, EnableSend: true, EnableJobActions: true, EnablePause: true})
 		}
 		admin := &testSite{t, broker.Client(), newPage(broker.Client())}
 		defer admin.startMail()()
@@ -168,7 +168,7 @@ func TestBrokerWithoutQuorumShowsProblemsThroughTheVisitorsClient(t *testing.T) 
 			if client == broker.Client() { // the cluster may have enforced ACLs meanwhile
 				return http.NotFoundHandler()
 			}
-			return page.New(page.Config{Client: client})
+			return page.New(page.Config{Client: client, ShowRecords: true})
 		})
 		defer pages.Close()
 		s.Handler = pages

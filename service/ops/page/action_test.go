@@ -24,7 +24,7 @@ import (
 // to Config.Allow.
 func (s *testSite) allowActions() *[]page.Action {
 	actions := new([]page.Action)
-	s.Handler = page.New(page.Config{Client: s.client, Allow: func(_ *http.Request, a page.Action) error {
+	s.Handler = page.New(page.Config{Client: s.client, ShowRecords: true, Allow: func(_ *http.Request, a page.Action) error {
 		*actions = append(*actions, a)
 		if a.Group == "tax" {
 			return errors.New("ask the tax team")

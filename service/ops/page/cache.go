@@ -25,7 +25,7 @@ const (
 // a timer instead of a long-lived goroutine, so the handler needs no Close method.
 type snapshotCache struct {
 	client      *samsa.Client
-	hideRecords bool
+	showRecords bool
 
 	mu          sync.Mutex    // guards the fields below
 	latest      *snapshot     // nil until the first request, and again after sampling has stopped
@@ -106,7 +106,7 @@ func (c *snapshotCache) startLocked() <-chan struct{} {
 	previous := c.latest
 	go func() {
 		s := collectSnapshot(c.client, previous)
-		if c.hideRecords {
+		if !c.showRecords {
 			hideHandlerErrors(s.Problems)
 		}
 		c.mu.Lock()

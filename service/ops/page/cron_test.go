@@ -57,12 +57,13 @@ func TestCronJobShowsItsScheduleAndRunsOnRequest(t *testing.T) {
 			{EnableJobActions: true, Allow: func(_ *http.Request, a page.Action) error { asked = append(asked, a); return errors.New("no") }},
 		} {
 			cfg.Client = s.client
+			cfg.ShowRecords = true
 			s.Handler = page.New(cfg)
 			require.Equal(s, http.StatusForbidden, s.post("", form).Code)
 		}
 		require.Equal(s, []page.Action{{Kind: page.RunCron, Group: "report"}}, asked)
 
-		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableJobActions: true, HideRecords: true})
+		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableJobActions: true})
 		require.Contains(s, s.get(200, "group", "report"), "Run now")
 		require.Contains(s, s.followLink(200, s.post("", form).Header().Get("Location")), "A run was requested")
 		time.Sleep(time.Minute)

@@ -56,7 +56,7 @@ func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 		if l.LastID = found.ID(); i == maxDeadLettersPerPage {
 			break
 		}
-		if p.HideRecords {
+		if !p.ShowRecords {
 			found.Record, found.Error = withoutContents(found.Record), ""
 		}
 		row := deadLetterRow{Letter: found, ID: found.ID(), Value: newRecordRow(found.Record)}

@@ -9,9 +9,8 @@
 //
 // # Access control
 //
-// The handler does no authentication, and every visitor can read all records that the client can
-// read, unless [Config.HideRecords] is set. Records may contain personal data, so put the handler
-// behind your own login. The UI is read-only unless [Config.Allow] is set. Sending records also needs
+// The handler does no authentication, so put it behind your own login. It shows the contents of records
+// only with [Config.ShowRecords], and is read-only unless [Config.Allow] is set. Sending records also needs
 // [Config.EnableSend], running or canceling jobs [Config.EnableJobActions], and pausing a group
 // [Config.EnablePause].
 //

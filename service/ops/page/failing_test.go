@@ -119,7 +119,7 @@ func TestOnlyHandlersWithoutSuccessAreFailing(t *testing.T) {
 	})
 }
 
-func TestHideRecordsCoversErrorsOfRecordsThatWaitForOutage(t *testing.T) {
+func TestDefaultHidingCoversErrorsOfRecordsThatWaitForOutage(t *testing.T) {
 	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		paid := stringTopic("paid")
 		var app *service.App
@@ -131,7 +131,7 @@ func TestHideRecordsCoversErrorsOfRecordsThatWaitForOutage(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.Regexp(s, `^failing .* will become dead letters .*secret-error`, visibleText(section(s.get(200), "problems")))
 
-		s.Handler = page.New(page.Config{Client: s.client, HideRecords: true})
+		s.Handler = page.New(page.Config{Client: s.client})
 		require.Regexp(s, `^failing .* will become dead letters`, visibleText(section(s.get(200), "problems")))
 		require.Empty(s, s.revealedSecrets())
 	})

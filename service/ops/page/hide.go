@@ -12,8 +12,8 @@ import (
 	"github.com/samsalog/samsa/service/jobs"
 )
 
-// This file implements [Config.HideRecords]. Contents are removed before they reach a template, so
-// that a template cannot reveal them.
+// This file hides records unless [Config.ShowRecords] is set. Contents are removed before
+// they reach a template, so that a template cannot reveal them.
 
 var errHidden = forbiddenError{errors.New("This page hides the contents of records.")}
 
@@ -21,7 +21,7 @@ var errHidden = forbiddenError{errors.New("This page hides the contents of recor
 // hidden, because even the number of a search's results would reveal their contents.
 func unlessHidden(serve routeHandler) routeHandler {
 	return func(p *server, ctx context.Context, w http.ResponseWriter, r *http.Request) {
-		if p.HideRecords {
+		if !p.ShowRecords {
 			p.render(w, view{TemplateName: "hidden", Title: "Records are hidden", Topic: r.URL.Query().Get("topic")}, errHidden)
 			return
 		}
@@ -65,7 +65,7 @@ func hideJobContents(found *jobs.Page) {
 
 // hideJobError reduces an error of package jobs to its cause, because its text may name a job.
 func (p *server) hideJobError(err error) error {
-	if !p.HideRecords {
+	if p.ShowRecords {
 		return err
 	}
 	const message = "The request failed, and this page hides the details, which the samsa job commands show"

@@ -78,13 +78,13 @@ func (s *testSite) revealedSecrets() map[string]string {
 	return revealed
 }
 
-func TestHideRecordsCoversEveryRoute(t *testing.T) {
+func TestDefaultHidingCoversEveryRoute(t *testing.T) {
 	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		defer s.startMail()()
 		require.Len(s, s.revealedSecrets(), 6, "without the setting, the same requests reveal everything")
 		require.Contains(s, s.get(200), "secret-error")
 
-		s.Handler = page.New(page.Config{Client: s.client, HideRecords: true, Allow: allowAll, EnableSend: true, EnableJobActions: true})
+		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableSend: true, EnableJobActions: true})
 		require.Empty(s, s.revealedSecrets())
 		require.Len(s, rowKeys(s.get(200, "jobs", "mail"), "jobs"), 6)
 		require.Equal(s, s.get(403, "jobs", "mail", "id", "other"), s.get(403, "jobs", "mail", "id", "secret-id ahead"))
@@ -92,10 +92,10 @@ func TestHideRecordsCoversEveryRoute(t *testing.T) {
 		require.NotContains(s, s.get(200), "secret")
 		require.Contains(s, s.get(200), "are retrying records")
 		require.Contains(s, s.get(200, "letters", "mail"), "orders/0@0")
-		require.Contains(s, s.get(200, "letters", "mail"), "HideRecords")
+		require.Contains(s, s.get(200, "letters", "mail"), "ShowRecords")
 		for _, view := range []string{"records", "tail"} {
 			match := s.get(403, "topic", "orders", view, "", "text", "secret")
-			require.Contains(s, match, "HideRecords")
+			require.Contains(s, match, "ShowRecords")
 			require.Equal(s, match, s.get(403, "topic", "orders", view, "", "text", "other"), "a search must not confirm a guess")
 		}
 	})
@@ -104,7 +104,7 @@ func TestHideRecordsCoversEveryRoute(t *testing.T) {
 func TestSendIsConfirmedWhileRecordsAreHidden(t *testing.T) {
 	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		s.createTopic(samsa.TopicConfig{Name: "orders"})
-		s.Handler = page.New(page.Config{Client: s.client, HideRecords: true, Allow: allowAll, EnableSend: true})
+		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableSend: true})
 		resp := s.post("", url.Values{"action": {"send-record"}, "topic": {"orders"}, "value": {"tea"}})
 		require.Contains(s, s.followLink(200, resp.Header().Get("Location")), "The record is stored.")
 	})

@@ -15,7 +15,7 @@ import (
 )
 
 // A tokenSealer encrypts the references and cursors of one group's jobs for links and forms. They may
-// contain a job's ID, which [Config.HideRecords] hides, and [Config.Allow] must be able to trust what a
+// contain a job's ID, which needs [Config.ShowRecords], and [Config.Allow] must be able to trust what a
 // form says about its job.
 //
 // The key comes from the random ID of the group's dead-letter topic. The page never shows that, and all

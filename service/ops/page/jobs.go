@@ -89,7 +89,7 @@ func (p *server) jobsView(ctx context.Context, s *snapshot, r request) (view, er
 func (p *server) parseJobQuery(ctx context.Context, params query) (jobQuery, error) {
 	q := jobQuery{params.Get("jobs"), jobs.Query{State: jobs.State(params.Get("state")), ID: params.Get("id"), Limit: maxJobsPerPage}}
 	switch {
-	case q.ID != "" && p.HideRecords:
+	case q.ID != "" && !p.ShowRecords:
 		return q, errHidden
 	case len(q.ID) > maxJobIDBytes:
 		return q, inputError("This text is too long for the ID of a job.")
@@ -112,7 +112,7 @@ func (p *server) queryJobList(ctx context.Context, q jobQuery) (l jobList, err e
 	if err != nil {
 		return l, p.hideJobError(err)
 	}
-	if p.HideRecords {
+	if !p.ShowRecords {
 		hideJobContents(&found)
 	}
 	for _, job := range found.Jobs {

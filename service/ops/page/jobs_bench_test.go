@@ -31,7 +31,7 @@ var benchJobs = flag.Int("jobs", 2000, "number of jobs in BenchmarkJobsView")
 func BenchmarkJobsView(b *testing.B) {
 	for _, place := range []string{"wait-topic", "scheduler"} {
 		b.Run(place, func(b *testing.B) {
-			site := page.New(page.Config{Client: startScheduledJobs(b, place), Allow: allowAll, EnableJobActions: true})
+			site := page.New(page.Config{Client: startScheduledJobs(b, place), ShowRecords: true, Allow: allowAll, EnableJobActions: true})
 			get := func(link string) string {
 				r, resp := httptest.NewRequest(http.MethodGet, link, nil), httptest.NewRecorder()
 				r.Header.Set("Samsa-Refresh", "1")

@@ -97,7 +97,7 @@ func TestJobsViewPagesThroughAllJobs(t *testing.T) {
 		}
 		s.scheduleJobs(ids...)
 		first := s.get(200, "jobs", "mail", "state", "scheduled")
-		s.Handler = page.New(page.Config{Client: s.client}) // another instance behind a load balancer
+		s.Handler = page.New(page.Config{Client: s.client, ShowRecords: true}) // another instance behind a load balancer
 		second := s.click(first, "Next page")
 		require.NotContains(s, second, "Next page")
 		keys := append(rowKeys(first, "jobs"), rowKeys(second, "jobs")...)
@@ -110,7 +110,7 @@ func TestJobsViewPagesThroughAllJobs(t *testing.T) {
 func TestJobActionsReportWhetherTheyCameInTime(t *testing.T) {
 	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		stop := s.startMail()
-		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableJobActions: true, HideRecords: true})
+		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableJobActions: true})
 		require.Regexp(s, "Cancel for all groups.*Cancel for this group", s.jobsText("state", "scheduled"))
 		stale := s.jobForm(page.CancelJob, "scheduled")
 		require.Contains(s, s.submit(s.jobForm(page.RunJob, "scheduled")), "is due now, for all groups")
@@ -134,7 +134,7 @@ func TestJobActionsNeedTheirSettingAndPermission(t *testing.T) {
 	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		defer s.startMail()()
 		var asked page.Action
-		s.Handler = page.New(page.Config{Client: s.client, EnableJobActions: true, Allow: func(_ *http.Request, a page.Action) error {
+		s.Handler = page.New(page.Config{Client: s.client, ShowRecords: true, EnableJobActions: true, Allow: func(_ *http.Request, a page.Action) error {
 			asked = a
 			return errors.New("only operators")
 		}})
@@ -147,6 +147,7 @@ func TestJobActionsNeedTheirSettingAndPermission(t *testing.T) {
 		require.Empty(s, asked.Topic, "only this group is affected")
 
 		for _, cfg := range []page.Config{{Client: s.client, Allow: allowAll, EnableSend: true}, {Client: s.client, EnableJobActions: true}} {
+			cfg.ShowRecords = true
 			s.Handler = page.New(cfg)
 			require.NotContains(s, s.get(200, "jobs", "mail"), `method="post"`)
 			for _, kind := range []page.Kind{page.RunJob, page.CancelJob} {
@@ -161,7 +162,7 @@ func TestJobActionsNeedTheirSettingAndPermission(t *testing.T) {
 func TestRecordsOfSupportingTopicsAreDecoded(t *testing.T) {
 	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		defer s.startMail()()
-		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableJobActions: true})
+		s.Handler = page.New(page.Config{Client: s.client, ShowRecords: true, Allow: allowAll, EnableJobActions: true})
 		require.Contains(s, s.submit(s.jobForm(page.CancelJob, "scheduled")), "canceled in time, for all groups")
 		s.submit(s.jobForm(page.CancelJob, "retrying"))
 		for _, topic := range unexported.KnownTopics(s.client) {

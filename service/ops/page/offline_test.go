@@ -31,7 +31,7 @@ func testOfflinePartition(t *testing.T, fault func(*samsatest.Cluster, samsa.Bro
 		cluster, err := samsatest.New(ctx, samsatest.Config{Brokers: 3})
 		require.NoError(t, err)
 		client := cluster.Client()
-		s := &testSite{t, client, page.New(page.Config{Client: client})}
+		s := &testSite{t, client, page.New(page.Config{Client: client, ShowRecords: true})}
 		s.createTopic(samsa.TopicConfig{Name: "orders", Partitions: 3, Replicas: 1})
 		for i := range 30 {
 			s.produceRecords(samsa.Record{Topic: "orders", Key: fmt.Append(nil, i)})

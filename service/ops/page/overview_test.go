@@ -67,7 +67,7 @@ func withThreeBrokers(t *testing.T, test func(*testSite, *samsatest.Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // after the cluster has closed, lets a running check end
 		cluster := samsatest.Start(t, 3)
-		s := &testSite{t, cluster.Client(), page.New(page.Config{Client: cluster.Client()})}
+		s := &testSite{t, cluster.Client(), page.New(page.Config{Client: cluster.Client(), ShowRecords: true})}
 		s.createTopic(samsa.TopicConfig{Name: "orders"})
 		test(s, cluster)
 	})
@@ -184,7 +184,7 @@ func BenchmarkOverview(b *testing.B) {
 			require.NoError(b, client.Group(fmt.Sprint("group-", i)).Reset(ctx, samsa.StartEarliest, topic))
 		}
 	}
-	shared := page.New(page.Config{Client: client})
+	shared := page.New(page.Config{Client: client, ShowRecords: true})
 	require.Contains(b, refresh(shared), "Show all 1,000")
 	b.Run("cached", func(b *testing.B) {
 		for b.Loop() {
@@ -198,7 +198,7 @@ func BenchmarkOverview(b *testing.B) {
 	})
 	b.Run("first", func(b *testing.B) {
 		for b.Loop() {
-			refresh(page.New(page.Config{Client: client}))
+			refresh(page.New(page.Config{Client: client, ShowRecords: true}))
 		}
 	})
 }

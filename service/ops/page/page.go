@@ -55,10 +55,12 @@ type Config struct {
 	// action, unless it is dead.
 	EnableJobActions bool
 
-	// HideRecords keeps the contents of records from all visitors: keys, values, headers, job IDs and
-	// the errors of handlers, which often quote them. It also disables searches. Names, counts,
-	// offsets and times stay visible, and Allow works as usual.
-	HideRecords bool
+	// ShowRecords lets every visitor search the records that Client can read, and see their contents:
+	// keys, values, headers, job IDs and the errors of handlers, which often quote them. Set it only
+	// behind your own login.
+	//
+	// False shows only names, counts, offsets and times. Allow works either way.
+	ShowRecords bool
 
 	// EnablePause adds buttons that pause and resume a group's handlers; see [jobs.Pause]. Allow must also
 	// permit each [PauseGroup] and [ResumeGroup] action. It is a separate setting because a pause stops a
@@ -75,7 +77,7 @@ type Config struct {
 // over plain HTTP without JavaScript must the proxy pass on the browser's host and port, in Host,
 // X-Forwarded-Host or Forwarded.
 func New(cfg Config) http.Handler {
-	p := &server{Config: cfg, templates: parseTemplates(), snapshots: snapshotCache{client: cfg.Client, hideRecords: cfg.HideRecords}}
+	p := &server{Config: cfg, templates: parseTemplates(), snapshots: snapshotCache{client: cfg.Client, showRecords: cfg.ShowRecords}}
 	p.jobCounts = newQueryCache(maxCachedJobCounts, p.queryJobCounts)
 	p.jobLists = newQueryCache(maxCachedJobLists, p.queryJobList)
 	p.letters = newLetterIndexes(cfg.Client)
@@ -103,7 +105,7 @@ type view struct {
 	AllowSend       bool   // link to the form that sends a record
 	AllowJobActions bool   // show the forms that run or cancel a job
 	AllowPause      bool   // show the forms that pause or resume a group
-	HideRecords     bool
+	ShowRecords     bool
 	Data            any
 }
 

@@ -28,7 +28,7 @@ type testSite struct {
 // newTestSite returns a read-only site for a new single-broker cluster.
 func newTestSite(t *testing.T) *testSite {
 	client := samsatest.Start(t, 1).Client()
-	return &testSite{t, client, page.New(page.Config{Client: client})}
+	return &testSite{t, client, page.New(page.Config{Client: client, ShowRecords: true})}
 }
 
 // withSiteInVirtualTime runs test against a new site in a synctest bubble, where time is virtual.
@@ -39,7 +39,7 @@ func withSiteInVirtualTime(t *testing.T, test func(*testSite, *samsatest.Cluster
 		require.NoError(t, err)
 		defer func() { require.NoError(t, cluster.Close()) }()
 		client := cluster.Client()
-		test(&testSite{t, client, page.New(page.Config{Client: client})}, cluster)
+		test(&testSite{t, client, page.New(page.Config{Client: client, ShowRecords: true})}, cluster)
 	})
 }
 

@@ -21,7 +21,7 @@ func groupForm(kind page.Kind, group string) url.Values {
 func TestPauseReportsRunningCallAndRefusal(t *testing.T) {
 	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		stop := s.startMail()
-		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnablePause: true})
+		s.Handler = page.New(page.Config{Client: s.client, ShowRecords: true, Allow: allowAll, EnablePause: true})
 		require.Contains(s, s.get(200, "group", "mail"), `value="pause-group"`)
 		resp := s.post("", groupForm(page.PauseGroup, "mail"))
 		require.Equal(s, http.StatusAccepted, resp.Code)
@@ -47,12 +47,13 @@ func TestPauseNeedsItsSettingAndPermission(t *testing.T) {
 		s.startMail()()
 		for _, kind := range []page.Kind{page.PauseGroup, page.ResumeGroup} {
 			for _, cfg := range []page.Config{{Client: s.client, Allow: allowAll, EnableJobActions: true}, {Client: s.client, EnablePause: true}} {
+				cfg.ShowRecords = true
 				s.Handler = page.New(cfg)
 				require.NotContains(s, s.get(200, "group", "mail"), "pause-group")
 				require.Equal(s, http.StatusForbidden, s.post("", groupForm(kind, "mail")).Code)
 			}
 			var asked page.Action
-			s.Handler = page.New(page.Config{Client: s.client, EnablePause: true, Allow: func(_ *http.Request, a page.Action) error {
+			s.Handler = page.New(page.Config{Client: s.client, ShowRecords: true, EnablePause: true, Allow: func(_ *http.Request, a page.Action) error {
 				asked = a
 				return errors.New("only operators")
 			}})

@@ -43,7 +43,7 @@ func parseTemplates() *template.Template {
 // error view instead; a non-empty view must display the error itself.
 func (p *server) render(w http.ResponseWriter, v view, err error) {
 	code := httpStatus(err)
-	v.AllowChanges, v.AllowSend, v.AllowJobActions, v.HideRecords = p.Allow != nil, p.canSend(), p.canChangeJobs(), p.HideRecords
+	v.AllowChanges, v.AllowSend, v.AllowJobActions, v.ShowRecords = p.Allow != nil, p.canSend(), p.canChangeJobs(), p.ShowRecords
 	v.AllowPause = p.Allow != nil && p.EnablePause
 	if err != nil && v.TemplateName == "" {
 		v = view{TemplateName: "error", Title: http.StatusText(code), Data: err.Error()}

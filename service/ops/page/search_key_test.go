@@ -29,7 +29,7 @@ func newSiteThatCountsReads(t *testing.T, topic samsa.TopicConfig) (*testSite, *
 			return nil
 		}},
 	}).Client()
-	return &testSite{t, client, page.New(page.Config{Client: client})}, reads
+	return &testSite{t, client, page.New(page.Config{Client: client, ShowRecords: true})}, reads
 }
 
 // searchByPage is like searchAllPages, but keeps the values of each page apart. It omits empty

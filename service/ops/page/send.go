@@ -116,7 +116,7 @@ func (p *server) sendRecord(ctx context.Context, form query) (next query, err er
 		return nil, fmt.Errorf("The record may have been stored. Look for it in the topic before you send it again: %w", err)
 	case err != nil:
 		return nil, err
-	case p.HideRecords:
+	case !p.ShowRecords:
 		return query{"topic": {f.Topic}, "send": {""}, "sent": {""}}, nil
 	}
 	return query{"topic": {f.Topic}, "records": {""}, "sent": {""}, "partition": {fmt.Sprint(sent.Partition)}, "from": {fmt.Sprint(sent.Offset)}}, nil

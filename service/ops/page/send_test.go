@@ -17,7 +17,7 @@ import (
 
 // enableSend permits sending to every topic except "tax".
 func (s *testSite) enableSend() {
-	s.Handler = page.New(page.Config{Client: s.client, EnableSend: true, Allow: func(_ *http.Request, a page.Action) error {
+	s.Handler = page.New(page.Config{Client: s.client, ShowRecords: true, EnableSend: true, Allow: func(_ *http.Request, a page.Action) error {
 		if a == (page.Action{Kind: page.SendRecord, Topic: "tax"}) {
 			return errors.New("ask the tax team")
 		}
@@ -110,6 +110,7 @@ func TestSendRequiresEnableSendAndAllow(t *testing.T) {
 			{Client: s.client, Allow: func(*http.Request, page.Action) error { return nil }},
 			{Client: s.client, EnableSend: true},
 		} {
+			cfg.ShowRecords = true
 			s.Handler = page.New(cfg)
 			require.NotContains(s, s.get(200, "topic", "orders"), "&amp;send")
 			require.Contains(s, s.get(403, "topic", "orders", "send", ""), "EnableSend")

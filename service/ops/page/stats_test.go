@@ -38,7 +38,7 @@ func TestGroupViewShowsHandlerStats(t *testing.T) {
 			s.produceRecords(samsa.Record{Topic: "orders", Key: fmt.Append(nil, i)})
 		}
 		var stats handle.Stats
-		s.Handler = page.New(page.Config{Client: s.client, Handlers: &stats})
+		s.Handler = page.New(page.Config{Client: s.client, ShowRecords: true, Handlers: &stats})
 		ctx, stop := context.WithCancel(context.Background())
 		done := make(chan error)
 		go func() {
@@ -66,7 +66,7 @@ func TestOverviewShowsFreeDiskSpace(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{Dir: t.TempDir()})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
-	s := &testSite{t, broker.Client(), page.New(page.Config{Client: broker.Client(), Broker: broker})}
+	s := &testSite{t, broker.Client(), page.New(page.Config{Client: broker.Client(), ShowRecords: true, Broker: broker})}
 	require.Eventually(t, func() bool { // disk usage is measured asynchronously
 		return freeDiskPattern.MatchString(s.get(200))
 	}, 10*time.Second, time.Millisecond)

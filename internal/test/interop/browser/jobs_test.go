@@ -55,7 +55,7 @@ func startMailer(t *testing.T) http.Handler {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/ops/samsa/", app.Handler())
-	mux.Handle("/hidden", page.New(page.Config{Client: app.Client(), HideRecords: true}))
+	mux.Handle("/hidden", page.New(page.Config{Client: app.Client()}))
 	return mux
 }
 

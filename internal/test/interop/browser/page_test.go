@@ -84,7 +84,7 @@ func startShop(t *testing.T, repaired *atomic.Bool) (*samsatest.Cluster, http.Ha
 	})
 	mux := http.NewServeMux()
 	allow := func(*http.Request, page.Action) error { return nil }
-	mux.Handle("/samsa", page.New(page.Config{Client: client, Broker: cluster.Broker(1), Handlers: &stats, Allow: allow, EnableSend: true}))
+	mux.Handle("/samsa", page.New(page.Config{Client: client, ShowRecords: true, Broker: cluster.Broker(1), Handlers: &stats, Allow: allow, EnableSend: true}))
 	return cluster, mux
 }
 
