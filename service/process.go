@@ -70,7 +70,7 @@ type processPlan struct {
 	functions map[string]processFunc // of the timers
 	idleTime  time.Duration
 
-	unlimitedAttempts bool
+	limitsAttempts bool // an option has set a limit, which then applies to events too
 
 	inbox   *declaredTopic
 	alarms  Topic[process.Job]
@@ -109,7 +109,7 @@ func NewProcess[S any](a *App, name string, state State[S], options ...HandlerOp
 		p.fail(err)
 		return p
 	}
-	p.unlimitedAttempts = cfg.Attempts < 0
+	p.limitsAttempts = cfg.Attempts > 0
 	p.registerHelpers(cfg)
 	cfg.Consumer.Start = samsa.StartEarliest
 	inbox := samsa.TypedTopic[struct{}]{Name: p.inbox.name, Decode: func([]byte) (struct{}, error) { return struct{}{}, nil }}
@@ -182,8 +182,8 @@ func (a *App) validateProcesses() {
 // key returns the key of the state that a value belongs to, whatever key and partition its sender has chosen. If it returns
 // "" or panics, the record becomes a dead letter. A nil key means the record's own key.
 //
-// If the topic has KeyHistory and the process has Attempts of -1, a record that cannot be decoded does not become a
-// dead letter. It waits for a build that can decode it, and so do the later records of the topic with its own key.
+// If the topic has KeyHistory, the process has no limit on Attempts, unless an option sets one. A record that cannot be
+// decoded then waits for a build that can decode it, and so do the later records of the topic with its own key.
 // With a nil key, only the timers of that key wait too. Otherwise all timers do, because the state's key is unknown.
 //
 // If the topic is an input already, its declaration is invalid or conflicts with another, or [App.Run] has been called

@@ -12,8 +12,8 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// An event is a record of a topic with KeyHistory. With unlimited attempts, one that cannot be
-// decoded waits for a build that can, as in a handler. If the key of its state is known, it waits
+// An event is a record of a topic with KeyHistory. Unless attempts are limited, one that cannot
+// be decoded waits for a build that can, as in a handler. If the key of its state is known, it waits
 // in the main group, and holds only that key. Otherwise it waits in the input group, and so holds
 // all timers.
 
@@ -22,7 +22,7 @@ const eventRetryDelay = 10 * time.Second
 
 // skipsNoEvent reports whether the undecodable records of an input must wait.
 func (p *processPlan) skipsNoEvent(topic string) bool {
-	if !p.unlimitedAttempts {
+	if p.limitsAttempts {
 		return false
 	}
 	t, _ := unexported.Router(p.app.client).View.Topic(topic)

@@ -105,12 +105,12 @@ func (f *appFixture) problemOf(group string) (messages string) {
 func TestProcessHoldsUndecodableEventUntilDeploy(t *testing.T) {
 	for name, build := range map[string]journalBuild{
 		"record's key":        {},
+		"explicit attempts":   {attempts: -1},
 		"record's key, panic": {decodePanics: true},
 		"key function":        {keyFunction: true},
 		"key function, panic": {keyFunction: true, decodePanics: true},
 	} {
 		build.keyHistory = true
-		build.attempts = -1
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := samsatest.Setup(t)
@@ -158,7 +158,7 @@ func TestProcessSkipsUndecodableRecordOfOtherTopicsOrWithLimitedAttempts(t *test
 		"no KeyHistory":               {attempts: -1},
 		"no KeyHistory, key function": {attempts: -1, keyFunction: true},
 		"no KeyHistory, panic":        {attempts: -1, keyFunction: true, decodePanics: true},
-		"default attempts":            {keyHistory: true},
+		"limited attempts":            {keyHistory: true, attempts: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

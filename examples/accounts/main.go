@@ -96,9 +96,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	service.HandleState(app, "projection", events, snapshots, project, func(c *handle.Config) {
-		c.Attempts = -1 // a projection must skip no event
-	})
+	service.HandleState(app, "projection", events, snapshots, project)
 	app.Go("customers", func(ctx context.Context) error {
 		defer stop()
 		fmt.Println("deposit of 100:", book(ctx, app, Event{"salary", "ann", 100}))

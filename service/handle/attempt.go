@@ -152,7 +152,7 @@ func (w *workers) resultWithoutHandler(s *partitionState, it *window.Item) (res 
 	if isBookkeeping(w.client, &it.Record) {
 		return attemptResult{skipped: true}, true
 	}
-	if s.window.Crashed(it) {
+	if s.window.Crashed(it) && !w.liftsAttemptLimit(it) {
 		return resultOf(errCrashed), true
 	}
 	if _, err := notbefore.Parse(it.Record.Headers); err != nil && !s.isRequeueTopic {

@@ -69,6 +69,7 @@ func (w *workers) resolveFailure(s *partitionState, it *window.Item, res attempt
 	if canceled {
 		return resultNotStarted
 	}
+	exhausted = exhausted && !w.liftsAttemptLimit(it)
 	res = w.holdIfNeeded(s, it, res, exhausted)
 	permanent := res.deadLetterReason != ""
 	switch {

@@ -44,8 +44,13 @@ type Config struct {
 	// Attempts is the number of times a record is passed to the handler before it becomes a dead
 	// letter. -1 means no limit. On a topic with KeyHistory, that includes a record that cannot be decoded.
 	//
-	// Zero means 10.
+	// Zero means 10, or no limit for a Projection of a topic with KeyHistory.
 	Attempts int
+
+	// Projection says that the handler's result would be wrong without one of its records. That changes the
+	// default of Attempts, if the topic has KeyHistory at the time of a failure. For a process, any of its
+	// inputs counts. [RunState], processes and SQL handlers are always projections.
+	Projection bool
 
 	// Backoff returns the delay after a failed attempt. Attempts are numbered from 1. It is called only
 	// if another attempt follows. If it panics, Run logs an ERROR and uses the default delay.
@@ -165,6 +170,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.BatchSize == 0 {
 		c.BatchSize = 100
 	}
+	c.Projection = c.Projection && c.Attempts == 0 // an explicit limit applies to any topic
 	if c.Attempts == 0 {
 		c.Attempts = 10
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/notbefore"
-	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
@@ -48,15 +47,6 @@ func (w *workers) holdIfNeeded(s *partitionState, it *window.Item, res attemptRe
 		return w.holdForOutage(s, it, res, exhausted && !res.sharedWithBatch)
 	}
 	return res
-}
-
-// skipsNoEvent reports whether the handler is a projection, whose state would be wrong without the record.
-func (w *workers) skipsNoEvent(it *window.Item) bool {
-	if w.cfg.Attempts >= 0 {
-		return false
-	}
-	topic, _ := unexported.Router(w.client).View.Topic(it.Record.Topic)
-	return topic.Config.KeyHistory
 }
 
 func (w *workers) holdForDeploy(s *partitionState, it *window.Item, res attemptResult) attemptResult {

@@ -63,8 +63,8 @@ import (
 // reads each partition of the state that it takes over, and indexes its keys in up to 60 bytes each.
 //
 // A value is not written if its encoding is the same before and after the call, even if the stored one
-// differs. If a write drops a field of a stored JSON value, RunState logs a WARN, once per field. To keep
-// such fields, see [samsa.TypedTopic.Merge].
+// differs. The codec [samsa.JSON] keeps the stored fields that S lacks; see [samsa.TypedTopic.Merge]. If a
+// write drops a field of a stored JSON value, RunState logs a WARN, once per field.
 //
 // A hot key does not wait for commits: its next record reads the value from memory, and a transaction
 // writes only the last one. From about 5,000 such updates per second, transactions are 100 ms apart.
@@ -91,6 +91,7 @@ func RunState[T, S any](ctx context.Context, client *samsa.Client, cfg Config, i
 		return fmt.Errorf("handle: bad Config: Consumer.Assignor is %q, but state needs %q; leave it empty", cfg.Consumer.Assignor, stateAssignor)
 	}
 	cfg.Topics, cfg.Consumer.Assignor = []string{input.Name}, stateAssignor
+	cfg.Projection = true
 	cfg.Consumer.CommitRetention = cmp.Or(cfg.Consumer.CommitRetention, stateCommitRetention)
 	activeStates.Add(1)
 	defer activeStates.Add(-1)

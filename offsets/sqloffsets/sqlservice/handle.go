@@ -33,7 +33,8 @@ var errSend = fmt.Errorf("sqlservice: %w: a SQL handler cannot send, because a c
 //
 // The Timeout begins when fn is called. A deadlock, a serialization failure, a locked SQLite
 // database, a lack of connections and a read-only server use up no attempt. Any other error of the
-// database is an ordinary failed attempt; see [service.MaxOutage].
+// database is an ordinary failed attempt; see [service.MaxOutage]. If the topic has KeyHistory,
+// Attempts defaults to no limit, so a failing event holds up its key.
 //
 // To send records, call [Add]. With the context of fn, [service.Topic.Send] and [handle.Send] fail with
 // [samsa.ErrUnsupported].
@@ -55,7 +56,11 @@ func Handle[T any](app *service.App, group string, topic service.Topic[T], db *s
 		app.Logger().Warn("a restored database cannot replay the records of this topic, which are deleted once they are handled",
 			"group", group, "topic", topic.Codec.Name, "remedy", "replace KeepUntilHandled with a Retention that outlasts the database's backups")
 	}
-	service.Handle(app, group, topic, call, append(slices.Clip(options), func(cfg *handle.Config) { h.cfg = *cfg })...)
+	configure := func(cfg *handle.Config) {
+		cfg.Projection = true
+		h.cfg = *cfg
+	}
+	service.Handle(app, group, topic, call, append(slices.Clip(options), configure)...)
 	app.Go(group+" in SQL", func(ctx context.Context) error {
 		var watching sync.WaitGroup
 		defer watching.Wait()
