@@ -90,7 +90,8 @@ func Header(key, value string) SendOption {
 // delivery, or the topic is recreated. Canceling the delivered job or dropping its dead letter frees it only if no
 // other group reads the topic. Otherwise a repeat is dropped with a warning, and needs [Replace].
 //
-// A job that sends its successor under its own ID needs Replace too. Without it, the App logs a warning.
+// If a job sends its successor under its own ID, with its handler's context, a due time implies Replace.
+// Without either, the successor is a repeat, so that a cycle ends, and the App logs a warning.
 //
 // An empty ID counts as none: a job with a due time then gets a unique one, which is remembered for a
 // minute, and any other record is sent directly.
@@ -142,15 +143,17 @@ func (t Topic[T]) Reschedule(ctx context.Context, a *App, id string, due time.Ti
 }
 
 func isJob(r scheduler.Request) bool {
-	return r.ID != "" || !r.Due.IsZero() || r.Delay != 0 || r.Replace
+	return r.ID != "" || hasDueTime(r) || r.Replace
 }
+
+func hasDueTime(r scheduler.Request) bool { return !r.Due.IsZero() || r.Delay != 0 }
 
 func (a *App) submitJob(ctx context.Context, req scheduler.Request) error {
 	s, err := a.scheduler(ctx)
 	if err != nil {
 		return err
 	}
-	a.warnOfDroppedSuccessor(ctx, req)
+	a.prepareSuccessor(ctx, &req)
 	if !a.inHandler(ctx) {
 		return s.Send(ctx, req)
 	}

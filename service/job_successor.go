@@ -11,30 +11,43 @@ import (
 
 const successorWarningInterval = time.Minute // per topic
 
-// warnOfDroppedSuccessor logs if req is a repeat of the job that ctx handles.
+// prepareSuccessor gives req Replace if it has a due time, and the ID of a job that ctx handles.
 //
-// Neither an error nor an implied Replace would be right, because a program may rely on the ID to end
-// a cycle, as a crawler does with a page that links to itself.
-func (a *App) warnOfDroppedSuccessor(ctx context.Context, req scheduler.Request) {
+// Without a due time, req stays a repeat, because a program may rely on the ID to end a cycle, as a
+// crawler does with a page that links to itself. That gets a warning.
+func (a *App) prepareSuccessor(ctx context.Context, req *scheduler.Request) {
 	if req.ID == "" || req.Replace || req.RejectRepeat {
 		return
 	}
-	running, _ := handle.Current(ctx)
+	delivered, running := runningJob(ctx, req.Record.Topic, req.ID)
+	switch {
+	case !running:
+	case hasDueTime(*req):
+		req.Replace = true
+	case a.now().Sub(delivered) < cmp.Or(req.Window, scheduler.DefaultWindow): // the ID is still in use
+		a.warnOfDroppedSuccessor(req.Record.Topic, req.ID)
+	}
+}
+
+// runningJob returns the time at which a job was delivered, if ctx handles it.
+func runningJob(ctx context.Context, topic, id string) (delivered time.Time, ok bool) {
+	rec, _ := handle.Current(ctx)
 	if c := currentCall(ctx); c != nil {
-		running = c.record // has the topic of the input
+		rec = c.record // has the topic of the input
 	}
-	if running.Topic != req.Record.Topic || scheduler.IDOf(running.Headers) != req.ID {
-		return
+	if rec.Topic == topic && scheduler.IDOf(rec.Headers) == id {
+		return rec.Time, true
 	}
-	if a.now().Sub(running.Time) >= cmp.Or(req.Window, scheduler.DefaultWindow) {
-		return // the ID is free again
-	}
-	entry, _ := a.topics.Load(running.Topic)
+	return scheduler.BatchJob(ctx, topic, id)
+}
+
+func (a *App) warnOfDroppedSuccessor(topic, id string) {
+	entry, _ := a.topics.Load(topic)
 	declared, _ := entry.(*declaredTopic)
 	last := declared.successorWarnedAt.Load()
 	due := last == nil || time.Since(*last) >= successorWarningInterval
 	if due && declared.successorWarnedAt.CompareAndSwap(last, new(time.Now())) {
-		a.logger.Warn("successor of a job is dropped as a repeat, because it has the same ID",
-			"topic", running.Topic, "id", req.ID, "remedy", "send the successor with service.Replace()")
+		a.logger.Warn("successor of a job is dropped as a repeat, because it has the same ID and no due time",
+			"topic", topic, "id", id, "remedy", "if it should run, send it with service.After or service.Replace")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
 // A BatchFunc handles several records in one call. It returns nil if all of them are handled, or
@@ -144,7 +145,8 @@ func (w *workers) callBatchHandler(batch []attempt) (results []attemptResult, ou
 		}
 	}
 	first := batch[0]
-	call := &attemptContext{Context: limited, rec: &first.item.Record, attempt: first.item.Attempt, committer: w.outputCommitter}
+	parent := scheduler.WithBatch(limited, recs)
+	call := &attemptContext{Context: parent, rec: &first.item.Record, attempt: first.item.Attempt, committer: w.outputCommitter}
 	defer func() {
 		output = call.output.end()
 		if p := recover(); p != nil {
