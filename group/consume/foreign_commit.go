@@ -9,7 +9,7 @@ import (
 )
 
 // inspectCommit warns if a plain consumer starts at a commit that a process has taken over. For a
-// consumer with [ExternalOffsets], it returns the commit, unless that is a reset.
+// consumer with [ExternalOffsets], it returns the commit.
 func (c *Consumer) inspectCommit(p *partitionState, commit offsets.Commit) callback.Commit {
 	if c.cfg.External == nil {
 		if deploy.IsRetired(commit.Metadata) && !c.cfg.servesHandlers() {
@@ -24,7 +24,7 @@ func (c *Consumer) inspectCommit(p *partitionState, commit offsets.Commit) callb
 		return result
 	}
 	if commit.Epoch == log.NoEpoch {
-		return callback.Commit{}
+		return callback.Commit{WithoutEpoch: max(int64(commit.Offset), 0)}
 	}
 	requeue, _ := c.cluster.Topics([]string{topics.RequeueTopic(c.cfg.Group)})
 	result.MayBeExternal = requeue[0].Partitions == 0

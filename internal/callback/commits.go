@@ -11,6 +11,10 @@ type Commit struct {
 	// MayBeExternal means that the commit has no metadata, and that the group has had no handlers. It
 	// is then a plain consumer's, or that of a consumer with ExternalOffsets of release 0.2.0.
 	MayBeExternal bool
+
+	// WithoutEpoch is the offset of a commit that has neither metadata nor a leader epoch. That is a
+	// reset, or the commit of some Kafka clients. The other fields are then zero.
+	WithoutEpoch int64
 }
 
 type commitsKey struct{}

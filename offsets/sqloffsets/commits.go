@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa/internal/handlercommit"
 )
 
-// checkCommits fails if the group has made progress without the database, as a plain handler does,
-// so that the stored offsets would repeat its work. It cannot adopt the commits by itself, because
-// it does not know whether that work has reached the database.
+// checkCommits fails if the group has made progress without the database, as a plain handler or
+// consumer does, so that the loop would repeat its work. It cannot adopt the commits by itself,
+// because it does not know whether that work has reached the database.
 func (o *Offsets) checkCommits(ctx context.Context, partitions []samsa.StoredPartition, rows map[rowKey]samsa.Offset) error {
 	commits := callback.Commits(ctx)
 	if len(commits) != len(partitions) { // the caller is not the consumer
@@ -25,6 +25,10 @@ func (o *Offsets) checkCommits(ctx context.Context, partitions []samsa.StoredPar
 	for i, p := range partitions {
 		o.passed.Delete(p)
 		next, stored := rows[rowKeyOf(p)]
+		o.withoutEpoch.Delete(p)
+		if !stored && commits[i].WithoutEpoch > 0 {
+			o.withoutEpoch.Store(p, commits[i].WithoutEpoch)
+		}
 		if deploy.IsRetired(commits[i].Metadata) {
 			return fmt.Errorf("sqloffsets: process %q has taken over the progress in %v, so the stored offsets would repeat its records; "+
 				"first deploy a plain handler with that name, which takes the progress back, or reset the group to discard it", o.group, p)
@@ -40,7 +44,10 @@ func (o *Offsets) checkCommits(ctx context.Context, partitions []samsa.StoredPar
 		case h.ledger != nil: // only the records themselves show whether the ledger lacks any
 			o.passed.Store(p, passedOffset{samsa.Offset(commits[i].Offset), callback.Logger(ctx)})
 			continue
-		case stored && !commits[i].MayBeExternal:
+		case !stored:
+			errs = append(errs, o.missingOffsetError(p, commits[i]))
+			continue
+		case !commits[i].MayBeExternal:
 			errs = append(errs, o.staleOffsetError(p, next, commits[i]))
 			continue
 		}
@@ -52,6 +59,16 @@ func (o *Offsets) checkCommits(ctx context.Context, partitions []samsa.StoredPar
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkFirstOffset fails if a new row would repeat the records before a commit that may be a reset.
+// Only the first offset shows whether that commit is at the start of the partition.
+func (o *Offsets) checkFirstOffset(p samsa.StoredPartition, first samsa.Offset) error {
+	value, _ := o.withoutEpoch.LoadAndDelete(p)
+	if committed, _ := value.(int64); samsa.Offset(committed) > first {
+		return o.missingOffsetError(p, callback.Commit{Offset: committed})
+	}
+	return nil
 }
 
 // A passedOffset is the commit that the loop has found in a group with a SQL handler's ledger.
@@ -105,12 +122,27 @@ func isAhead(c callback.Commit, next samsa.Offset) bool {
 }
 
 func (o *Offsets) staleOffsetError(p samsa.StoredPartition, next samsa.Offset, c callback.Commit) error {
-	skip := fmt.Sprintf("run `UPDATE samsa_offsets SET next = %d WHERE grp = '%s' AND topic_id = '%s' AND part = %d`",
-		c.Offset, strings.ReplaceAll(o.group, "'", "''"), p.TopicID, p.Partition)
-	if handlercommit.HasReadAhead(c.Metadata) {
-		skip = "first let that handler finish its records, and stop it"
-	}
+	update := fmt.Sprintf("UPDATE samsa_offsets SET next = %d WHERE grp = %s AND topic_id = %s AND part = %d",
+		c.Offset, quoteSQL(o.group), quoteSQL(p.TopicID), p.Partition)
 	return fmt.Errorf("sqloffsets: the stored offset of %v is %d, but a handler or consumer without "+
 		"ExternalOffsets has committed %d; to keep its progress, %s; to continue at the stored offset, "+
-		"stop the group, and run `samsa group reset %s %[1]v -to %[2]d`", p, next, c.Offset, skip, o.group)
+		"stop the group, and run `samsa group reset %s %[1]v -to %[2]d`", p, next, c.Offset, keepRemedy(c, "run `"+update+"`"), o.group)
 }
+
+func (o *Offsets) missingOffsetError(p samsa.StoredPartition, c callback.Commit) error {
+	insert := fmt.Sprintf("INSERT INTO samsa_offsets (grp, topic, topic_id, part, next) VALUES (%s, %s, %s, %d, %d)",
+		quoteSQL(o.group), quoteSQL(p.Topic), quoteSQL(p.TopicID), p.Partition, c.Offset)
+	return fmt.Errorf("sqloffsets: %v has no stored offset, but its group has committed %d without "+
+		"ExternalOffsets; to keep that progress, %s; to apply all records again, "+
+		"stop the group, and run `samsa group reset %s %[1]v -to start`", p, c.Offset, keepRemedy(c, "run `"+insert+"`, or pass it to Offsets.Begin"), o.group)
+}
+
+// keepRemedy says how to keep the progress of a commit, given the way to store its offset.
+func keepRemedy(c callback.Commit, store string) string {
+	if handlercommit.HasReadAhead(c.Metadata) {
+		return "first let that handler finish its records, and stop it"
+	}
+	return store
+}
+
+func quoteSQL(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

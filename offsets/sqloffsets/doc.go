@@ -37,6 +37,9 @@
 // If the database has not worked since the consumer was created, the Records loop or Poll fails
 // with the error after 10 s. Once the database has worked, such errors are only logged and retried.
 //
+// The loop fails in the same way if the group has committed offsets without this package, and the table
+// lacks them. The error says how to keep that progress, and how to apply the records again.
+//
 // # How it works
 //
 // The table samsa_offsets has one row per group and partition, which holds the offset of the next

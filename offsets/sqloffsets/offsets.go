@@ -36,6 +36,7 @@ type Offsets struct {
 	detectedKind atomic.Int32 // a sqlkind.Kind
 	handler      handover.Cache[handlerState]
 	passed       sync.Map                    // of passedOffset, by samsa.StoredPartition
+	withoutEpoch sync.Map                    // of callback.Commit.WithoutEpoch, by samsa.StoredPartition without a row
 	skipLogger   atomic.Pointer[slog.Logger] // the consumer's, until logSkipped has used it
 
 	mu                       sync.Mutex                             // guards the fields below

@@ -105,6 +105,9 @@ func (o *Offsets) Begin(ctx context.Context, group string, p samsa.StoredPartiti
 	if start > 0 {
 		first = max(first, start)
 	}
+	if err := o.checkFirstOffset(p, first); err != nil {
+		return 0, err
+	}
 	_, insertErr := sqlconn.Exec(ctx, o.db, o.rewritePlaceholders(insertOffsetSQL), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
 	got, err := o.Next(ctx, group, []samsa.StoredPartition{p})
 	switch {

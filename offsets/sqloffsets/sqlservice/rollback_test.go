@@ -3,6 +3,7 @@ package sqlservice
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ import (
 	"github.com/samsalog/samsa/service"
 )
 
-var updateRemedy = regexp.MustCompile("`(UPDATE samsa_offsets [^`]+)`")
+var updateRemedy = regexp.MustCompile("`((?:UPDATE|INSERT INTO) samsa_offsets [^`]+)`")
 
 // deployWithRemedies runs a build for some payments, and executes the statement that it asks for.
 func (s *site) deployWithRemedies(kind string, ids ...int) (neededRemedy bool) {
@@ -40,10 +41,6 @@ func TestEveryDeployAndItsRollbackBookOnce(t *testing.T) {
 					previous := ""
 					for i, kind := range []string{from, to, from, to} {
 						stale := previous == "plain handler" && kind == "loop"
-						if stale && i == 1 {
-							s.beginLoopAt(2)
-							stale = false
-						}
 						require.Equal(s, stale, s.deployWithRemedies(kind, 2*i+1, 2*i+2), "%s", &s.log)
 						require.Equal(s, upTo(2*i+2), s.booked())
 						previous = kind
@@ -105,14 +102,66 @@ func TestLoopIgnoresAResetOfItsGroup(t *testing.T) {
 	})
 }
 
-func TestLoopWithoutARowWarnsOfCommittedOffsets(t *testing.T) {
-	inVirtualTime(t, func(s *site) {
-		s.payAndStop(s.deploy("plain handler"), 1)
-		s.exec("DELETE FROM booked")
-		s.deploy("loop")
-		s.requireBookedSoon(1)
-		require.Contains(s, s.log.String(), "committed offset ignored")
-	})
+// plainBuilds book the payments 1 and 2, and commit that without a row in the database.
+var plainBuilds = map[string]func(*site){
+	"plain handler": func(s *site) { s.payAndStop(s.deploy("plain handler"), 1, 2) },
+	"plain consumer": func(s *site) {
+		s.pay(s.open(), 1, 2)
+		consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Group: "billing", Topics: []string{"payments"}})
+		require.NoError(s, err)
+		ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
+		defer cancel()
+		for m, err := range payments.Codec.Read(consumer.Records(ctx)) {
+			if err == nil {
+				s.exec(fmt.Sprintf("INSERT INTO booked VALUES (%d)", m.Value.ID))
+			}
+		}
+		require.NoError(s, consumer.Close())
+	},
+	"commit without an epoch": func(s *site) {
+		s.pay(s.open(), 1, 2)
+		s.exec("INSERT INTO booked VALUES (1), (2)")
+		require.NoError(s, s.client.Group("billing").Reset(s.ctx, samsa.StartLatest, "payments"))
+	},
+}
+
+func TestLoopWithoutARowRefusesPlainCommits(t *testing.T) {
+	for name, runPlainBuild := range plainBuilds {
+		t.Run(name+", progress kept", func(t *testing.T) {
+			inVirtualTime(t, func(s *site) {
+				runPlainBuild(s)
+				require.True(s, s.deployWithRemedies("loop", 3), "%s", &s.log)
+				require.Equal(s, upTo(3), s.booked())
+			})
+		})
+		t.Run(name+", group reset", func(t *testing.T) {
+			inVirtualTime(t, func(s *site) {
+				runPlainBuild(s)
+				ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
+				defer cancel()
+				err := s.runLoop(ctx, s.client, false)
+				require.ErrorContains(s, err, "`INSERT INTO samsa_offsets ")
+				require.ErrorContains(s, err, "`samsa group reset billing payments/0 -to start`")
+				require.Equal(s, upTo(2), s.booked())
+
+				s.exec("DELETE FROM booked")
+				require.NoError(s, s.client.Group("billing").Reset(s.ctx, samsa.StartEarliest, "payments"))
+				s.deploy("loop")
+				s.requireBookedSoon(1, 2)
+			})
+		})
+		t.Run(name+", database emptied after the conversion", func(t *testing.T) {
+			inVirtualTime(t, func(s *site) {
+				runPlainBuild(s)
+				s.beginLoopAt(2)
+				s.payAndStop(s.deploy("loop")) // it gets no record
+				s.exec("DELETE FROM booked")
+				s.exec("DELETE FROM samsa_offsets")
+				s.deploy("loop")
+				s.requireBookedSoon(1, 2)
+			})
+		})
+	}
 }
 
 func TestEachKindContinuesAfterAProcess(t *testing.T) {
