@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"strings"
 	"time"
 
@@ -40,7 +41,8 @@ type TypedTopic[T any] struct {
 	// Merge(stored, updated) in place of updated, the result of Encode. Merge must be safe for concurrent
 	// use, and must not modify its arguments. Send does not use it.
 	//
-	// Nil means that the stored value is replaced.
+	// Nil means that the stored value is replaced. Clear the Merge of [JSON] if your Decode reads a
+	// field that the type lacks, such as a former name, because the field would stay.
 	Merge func(stored, updated []byte) ([]byte, error)
 }
 
@@ -50,14 +52,16 @@ type TypedTopic[T any] struct {
 // the value, if the type has the matching unmarshaler. The exception is a method that a struct inherits
 // from an embedded field, and that would drop its other fields.
 //
-// If T cannot be read back as it was written, as with a field of type error or a struct without
-// exported fields, each App, handler or client that uses it logs one warning. If a value is encoded
-// before any of them has, as by [TypedTopic.Record], the warning goes to [log/slog.Default].
+// The encoding fails, and names the field, if the value would lose data or could not be decoded, as
+// with an error that is not nil, or a struct that has its data in unexported fields.
+//
+// As the codec of a state, it keeps the stored fields that T lacks; see service.StructState.
 func JSON[T any](name string) TypedTopic[T] {
 	return TypedTopic[T]{
 		Name: name, ContentType: "application/json",
-		Encode: jsoncodec.Encoder[T](name),
+		Encode: jsoncodec.Encoder[T](),
 		Decode: func(b []byte) (v T, err error) { err = json.Unmarshal(b, &v); return v, err },
+		Merge:  jsoncodec.Merger(reflect.TypeFor[T]()),
 	}
 }
 
@@ -93,9 +97,6 @@ func (t TypedTopic[T]) SendAt(ctx context.Context, p *Producer, key []byte, valu
 }
 
 func (t TypedTopic[T]) send(ctx context.Context, p *Producer, key []byte, value T, headers []Header) (Record, error) {
-	if w := jsoncodec.WarningOf(t.Encode); w != nil && p != nil {
-		w.LogOnce(p.client.router.Context(), p.client.router.Logger, t.Name)
-	}
 	rec, err := t.Record(key, value)
 	if err != nil {
 		return Record{}, err

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/base/jsoncodec"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/host"
 	"github.com/samsalog/samsa/internal/topics"
@@ -28,8 +27,6 @@ type declaration struct {
 	contentType string
 	idWindow    time.Duration
 	handledBy   []string // nil unless the topic is kept until it is handled
-
-	typeWarning *jsoncodec.Warning // usually nil; the uses may differ in their types
 }
 
 type declaredTopic struct {
@@ -43,7 +40,6 @@ type declaredTopic struct {
 
 // declare records a declaration, unless it is invalid or conflicts with an earlier one. It makes no request.
 func (a *App) declare(d declaration) (*declaredTopic, error) {
-	a.warnOfType(d.name, d.typeWarning)
 	d.settings.Name = cmp.Or(d.settings.Name, d.name)
 	entry, ok := a.topics.Load(d.name)
 	if !ok {
@@ -67,13 +63,6 @@ func (a *App) declare(d declaration) (*declaredTopic, error) {
 		return t, nil
 	}
 	return nil, fmt.Errorf("%w: two declarations of %q differ in %s; declare it once, and share the variable", samsa.ErrInvalidTopic, d.name, field)
-}
-
-// warnOfType logs w once, unless it is nil.
-func (a *App) warnOfType(topic string, w *jsoncodec.Warning) {
-	if w != nil {
-		w.LogOnce(unexported.Router(a.client).Context(), a.logger, topic)
-	}
 }
 
 func (d declaration) validate() error {

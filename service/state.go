@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/base/jsoncodec"
 	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -26,27 +24,24 @@ type State[S any] struct {
 	Codec samsa.TypedTopic[S]
 }
 
-// StructState declares a state whose values are structs, encoded as JSON. An update keeps the stored
-// top-level fields that S lacks, so a build that adds a field can run beside an older one, and be rolled
-// back. They remain even if the handler assigns a whole new value, until [handle.DeleteState]. Names match
-// as in encoding/json, regardless of case.
+// StructState declares a state whose values are encoded as JSON; see [samsa.JSON]. An update keeps the
+// stored fields that S lacks, at every level, so a build that adds a field can run beside an older one,
+// and be rolled back. They remain even if the handler assigns a whole new value, until
+// [handle.DeleteState]. Names match as in encoding/json, regardless of case.
+//
+// A deleted map entry, a nil pointer and a field that is cleared and omitted lose their unknown fields.
+// An element of a list keeps those of the stored element with equal known fields. If there is none, it
+// keeps those of the element at its index, provided that the length is unchanged, and that no other
+// element continues that one.
 //
 // To remove a field for good, keep it in S with the option omitzero, and clear it in the handler.
 //
-// Unknown fields of nested structs are dropped with a warning. So are all unknown fields if S has its own
-// JSON or text methods, which may use any name. If S is neither a struct nor a pointer to one, StructState
-// is the same as [JSONState].
-func StructState[S any](name string) State[S] {
-	s := JSONState[S](name)
-	s.Codec.Merge = func(stored, updated []byte) ([]byte, error) {
-		return jsoncodec.KeepUnknown(reflect.TypeFor[S](), stored, updated)
-	}
-	return s
-}
+// The unknown fields of a type with its own JSON or text methods are dropped with a warning, because
+// those methods may use any name.
+func StructState[S any](name string) State[S] { return State[S]{Codec: samsa.JSON[S](name)} }
 
-// JSONState declares a state whose values are encoded as JSON. An update drops the stored fields that S
-// lacks, with a warning, so use [StructState] for a struct.
-func JSONState[S any](name string) State[S] { return State[S]{Codec: samsa.JSON[S](name)} }
+// JSONState is the same as [StructState].
+func JSONState[S any](name string) State[S] { return StructState[S](name) }
 
 // HandleState is like [Handle], but also passes fn the value of the record's key. If fn returns nil, the
 // changed value is committed together with the group's progress and the records that fn has sent, so each
@@ -56,10 +51,11 @@ func JSONState[S any](name string) State[S] { return State[S]{Codec: samsa.JSON[
 // logs a warning. It also warns when the handler replays a topic that has gained partitions, because the
 // records of a key from before and after that are applied in any order.
 //
+// If the topic has KeyHistory, Attempts defaults to no limit, so a failing event holds up its key.
+//
 // A state belongs to one group and one topic. If it has another, Run fails. To rename the group, set
 // [handle.Config.FormerGroup] in an option.
 func HandleState[T, S any](a *App, group string, topic Topic[T], state State[S], fn func(context.Context, T, *S) error, options ...HandlerOption) {
-	a.warnOfType(state.Codec.Name, jsoncodec.WarningOf(state.Codec.Encode))
 	err := topic.declare(a)
 	if fn == nil {
 		err = errNilFunction

@@ -71,15 +71,17 @@ func updateOlderTotals(ctx context.Context, command string, s *olderTotals) erro
 	return nil
 }
 
-func TestOlderBuildWritesOnlyChangesAndWarnsOncePerDroppedField(t *testing.T) {
+func TestOlderBuildWithoutMergeWritesOnlyChangesAndWarnsOncePerDroppedField(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
+		older := JSONState[olderTotals]("totals")
+		older.Codec.Merge = nil
 		runBuild(t, c, JSONState[newerTotals]("totals"), writeNewerTotals, "ann", "bob", "cat")
-		log := runBuild(t, c, JSONState[olderTotals]("totals"), updateOlderTotals, "ann:read", "cat:delete")
+		log := runBuild(t, c, older, updateOlderTotals, "ann:read", "cat:delete")
 		require.Equal(t, []string{newerValue}, storedValues(t, c, "ann"))
 		require.NotContains(t, log, "WARN")
 
-		log = runBuild(t, c, JSONState[olderTotals]("totals"), updateOlderTotals, "ann:ride", "bob:ride")
+		log = runBuild(t, c, older, updateOlderTotals, "ann:ride", "bob:ride")
 		require.Equal(t, []string{newerValue, `{"Rides":2,"Last":{"City":""}}`}, storedValues(t, c, "bob"))
 		require.Equal(t, 2, strings.Count(log, "WARN"), log)
 		require.Contains(t, log, "state=totals field=Tips")
@@ -87,16 +89,75 @@ func TestOlderBuildWritesOnlyChangesAndWarnsOncePerDroppedField(t *testing.T) {
 	})
 }
 
-func TestStructStateKeepsUnknownFieldsUntilTheKeyIsDeleted(t *testing.T) {
+func TestStateKeepsUnknownFieldsUntilTheKeyIsDeleted(t *testing.T) {
+	for name, older := range map[string]State[olderTotals]{
+		"StructState": StructState[olderTotals]("totals"),
+		"JSONState":   JSONState[olderTotals]("totals"),
+		"samsa.JSON":  {Codec: samsa.JSON[olderTotals]("totals")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := samsatest.Setup(t)
+				runBuild(t, c, StructState[newerTotals]("totals"), writeNewerTotals, "ann")
+				log := runBuild(t, c, older, updateOlderTotals, "ann:read", "ann:ride", "ann:ride", "ann:delete", "ann:ride")
+				require.Equal(t, []string{
+					newerValue,
+					`{"Rides":2,"Last":{"City":"","Street":"High"},"Tips":5}`,
+					`{"Rides":3,"Last":{"City":"","Street":"High"},"Tips":5}`,
+					"",
+					`{"Rides":1,"Last":{"City":""}}`,
+				}, storedValues(t, c, "ann"))
+				require.NotContains(t, log, "WARN")
+			})
+		})
+	}
+}
+
+func TestOlderBuildRemovesAnElementWithoutAWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
-		runBuild(t, c, StructState[newerTotals]("totals"), writeNewerTotals, "ann")
-		log := runBuild(t, c, StructState[olderTotals]("totals"), updateOlderTotals, "ann:read", "ann:ride", "ann:ride", "ann:delete", "ann:ride")
-		require.Equal(t, []string{
-			newerValue, `{"Rides":2,"Last":{"City":""},"Tips":5}`, `{"Rides":3,"Last":{"City":""},"Tips":5}`, "", `{"Rides":1,"Last":{"City":""}}`,
-		}, storedValues(t, c, "ann"))
-		require.Equal(t, 1, strings.Count(log, "WARN"), log)
-		require.Contains(t, log, "field=Last.Street")
+		runBuild(t, c, JSONState[[]newerTotals]("totals"), func(_ context.Context, _ string, list *[]newerTotals) error {
+			*list = []newerTotals{{Rides: 1, Tips: 10}, {Rides: 2, Tips: 20}}
+			return nil
+		}, "ann")
+		log := runBuild(t, c, JSONState[[]olderTotals]("totals"), func(_ context.Context, _ string, list *[]olderTotals) error {
+			*list = (*list)[1:]
+			return nil
+		}, "ann")
+		require.Equal(t, `[{"Rides":2,"Last":{"City":"","Street":""},"Tips":20}]`, storedValues(t, c, "ann")[1])
+		require.NotContains(t, log, "WARN")
+	})
+}
+
+func TestProcessKeepsAKeyWhoseOnlyValueIsAnUnknownNestedField(t *testing.T) {
+	type older struct {
+		Rides int
+		Last  struct{ City string } `json:",omitzero"`
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Setup(t)
+		run := func(register func(*App)) {
+			f := openFixture(t, Config{Client: c.Client()})
+			register(f.App)
+			stop := c.Go(t, f.Run)
+			require.NoError(t, commands.Send(t.Context(), f.App, "ann"))
+			c.WaitIdle(t)
+			stop()
+		}
+		run(func(a *App) {
+			On(NewProcess(a, "sum", JSONState[newerTotals]("totals")), commands, nil, func(_ context.Context, _ string, s *newerTotals) error {
+				s.Rides = 1
+				s.Last.Street = "High"
+				return nil
+			})
+		})
+		run(func(a *App) {
+			On(NewProcess(a, "sum", JSONState[older]("totals")), commands, nil, func(_ context.Context, _ string, s *older) error {
+				s.Rides = 0
+				return nil
+			})
+		})
+		require.Equal(t, `{"Rides":0,"Last":{"City":"","Street":"High"},"Tips":0}`, storedValues(t, c, "ann")[1])
 	})
 }
 

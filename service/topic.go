@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/base/jsoncodec"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -77,7 +76,7 @@ func (t Topic[T]) Record(value T) (samsa.Record, error) {
 // [samsa.ErrClosed]. A handler of another client cannot include the record in its transaction, so each of
 // its attempts sends the record at once.
 func (t Topic[T]) Send(ctx context.Context, a *App, value T, options ...SendOption) error {
-	req, err := t.request(a, value, options)
+	req, err := t.request(value, options)
 	if err != nil {
 		return err
 	}
@@ -116,7 +115,7 @@ func (t Topic[T]) send(ctx context.Context, a *App, req scheduler.Request) error
 //
 // The only option that it supports is [Header]. With any other, the error matches [samsa.ErrUnsupported].
 func (t Topic[T]) SendVia(ctx context.Context, a *App, value T, store func(context.Context, samsa.Record) error, options ...SendOption) error {
-	req, err := t.request(a, value, options)
+	req, err := t.request(value, options)
 	switch {
 	case err != nil:
 		return err
@@ -132,8 +131,7 @@ func (t Topic[T]) SendVia(ctx context.Context, a *App, value T, store func(conte
 }
 
 // request returns the record of a value, with the effects of the options.
-func (t Topic[T]) request(a *App, value T, options []SendOption) (scheduler.Request, error) {
-	a.warnOfType(t.Codec.Name, jsoncodec.WarningOf(t.Codec.Encode)) // or Encode would use the default logger
+func (t Topic[T]) request(value T, options []SendOption) (scheduler.Request, error) {
 	rec, err := t.Record(value)
 	if req := (scheduler.Request{Record: rec, Window: t.IDWindow}); err != nil || len(options) == 0 {
 		return req, err
@@ -175,7 +173,6 @@ func (t Topic[T]) Create(ctx context.Context, a *App) error {
 func (t Topic[T]) declaration() declaration {
 	return declaration{
 		name: t.Codec.Name, settings: t.declaredSettings(), contentType: t.Codec.ContentType, idWindow: t.IDWindow, handledBy: t.HandledBy,
-		typeWarning: jsoncodec.WarningOf(t.Codec.Encode),
 	}
 }
 

@@ -7,9 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/base/jsoncodec"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // A Func handles one record. Returning nil marks the record as handled. After an error or a panic
@@ -37,9 +35,7 @@ func Typed[T any](topic samsa.TypedTopic[T], fn func(context.Context, T) error) 
 // typedWith is Typed for a function that decodes further types itself.
 func typedWith[T any](topic samsa.TypedTopic[T], fn func(context.Context, T) error, further ...codecType) Func {
 	h := &typedHandler{types: append([]codecType{codecTypeOf(topic)}, further...)}
-	warning := jsoncodec.WarningOf(topic.Encode)
 	h.fn = func(ctx context.Context, rec samsa.Record) error {
-		warnOfType(ctx, topic.Name, warning)
 		if removesDeadLetter(ctx, &rec) {
 			return nil
 		}
@@ -50,16 +46,6 @@ func typedWith[T any](topic samsa.TypedTopic[T], fn func(context.Context, T) err
 		return fn(ctx, m.Value)
 	}
 	return h.handle
-}
-
-// warnOfType logs w once to the logger of the running handler, unless w is nil.
-func warnOfType(ctx context.Context, topic string, w *jsoncodec.Warning) {
-	if w == nil {
-		return
-	}
-	if call, ok := ctx.Value(attemptContextKey{}).(*attemptContext); ok {
-		w.LogOnce(unexported.Router(call.committer.client).Context(), call.committer.cfg.Logger, topic)
-	}
 }
 
 // RunTyped calls [Run] with the handler that [Typed] returns for topic and fn. If cfg.Topics is

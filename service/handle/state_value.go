@@ -30,9 +30,7 @@ func withState[T, S any](state samsa.TypedTopic[S], fn func(context.Context, T, 
 	codec := &stateCodec[S]{TypedTopic: state, droppedFields: make(map[string]bool)}
 	mayBeJSON := state.ContentType == "" || strings.Contains(state.ContentType, "json")
 	codec.readsBack = mayBeJSON && jsoncodec.MayBeUnreadable(reflect.TypeFor[S]())
-	warning := jsoncodec.WarningOf(state.Encode)
 	return func(ctx context.Context, in T) error {
-		warnOfType(ctx, state.Name, warning)
 		call, _ := ctx.Value(stateCallKey{}).(*stateCall)
 		stored := call.record
 		value, before, err := codec.load(stored)
@@ -99,7 +97,7 @@ func (c *stateCodec[S]) write(call *stateCall, before []byte, value S) error {
 	stored := call.record.Value
 	switch {
 	case err != nil:
-		return err
+		return fmt.Errorf("state of key %.100q: the new value is not stored: %w", call.key, err)
 	case before != nil && bytes.Equal(rec.Value, before):
 		return call.update(stored, rec.Headers) // only if the timers have changed
 	}
@@ -109,7 +107,9 @@ func (c *stateCodec[S]) write(call *stateCall, before []byte, value S) error {
 	if bytes.Equal(stored, before) { // the codec has ignored nothing
 		return call.update(rec.Value, rec.Headers)
 	}
+	dropped := jsoncodec.Dropped
 	if c.Merge != nil {
+		dropped = jsoncodec.DroppedByMerge
 		merged, err := c.Merge(stored, rec.Value)
 		if err != nil {
 			return fmt.Errorf("state of key %.100q: merge with the stored value: %w", call.key, err)
@@ -119,7 +119,7 @@ func (c *stateCodec[S]) write(call *stateCall, before []byte, value S) error {
 	if err := call.update(rec.Value, rec.Headers); err != nil {
 		return err
 	}
-	for _, field := range jsoncodec.Dropped(reflect.TypeFor[S](), stored, before, rec.Value) {
+	for _, field := range dropped(reflect.TypeFor[S](), stored, before, rec.Value) {
 		c.warnOfDroppedField(call, field)
 	}
 	return nil
@@ -146,6 +146,6 @@ func (c *stateCodec[S]) warnOfDroppedField(call *stateCall, field string) {
 	c.mu.Unlock()
 	if cfg := &call.workers.cfg; first {
 		cfg.Logger.Warn("update of a state drops a stored field", "group", cfg.Group, "state", c.Name, "field", fmt.Sprintf("%.200s", field),
-			"remedy", "unless it was removed on purpose, deploy a build that has the field; service.StructState keeps unknown top-level fields")
+			"remedy", "unless it was removed on purpose, deploy a build that has the field; service.StructState keeps unknown fields, except in a type with its own JSON methods")
 	}
 }

@@ -56,15 +56,16 @@ func TestMarshalCallsTheMethodsOfV2(t *testing.T) {
 	}
 	value := streamed{streamedSet{[]int{1}}, streamedLevel{2}, struct{ set }{set{[]int{3}}}, 4}
 	requireRoundTrip(t, value, `{"Set":[1],"Level":2,"Unnamed":[3],"Counter":"4"}`)
-	require.Empty(t, predictRoundTrip(reflect.TypeOf(value)).problems)
-	require.Equal(t, []string{"jsoncodec.appendOnly has a marshaler, but no unmarshaler"}, predictRoundTrip(reflect.TypeFor[appendOnly]()).problems)
+	_, err := encodeChecked(value)
+	require.NoError(t, err)
+	_, err = encodeChecked(appendOnly{})
+	require.ErrorContains(t, err, "jsoncodec.appendOnly has a marshaler, but no unmarshaler")
 }
 
 func TestKeepUnknownLeavesMembersToFallbackField(t *testing.T) {
 	type open struct {
 		Rest map[string]int `json:",embed"`
 	}
-	merged, err := KeepUnknown(reflect.TypeFor[open](), []byte(`{"a":1,"b":1}`), []byte(`{"a":2}`))
-	require.NoError(t, err)
+	merged := KeepUnknown(reflect.TypeFor[open](), []byte(`{"a":1,"b":1}`), []byte(`{"a":2}`))
 	require.Equal(t, `{"a":2}`, string(merged))
 }

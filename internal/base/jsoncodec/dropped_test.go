@@ -3,6 +3,7 @@ package jsoncodec
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,34 +21,11 @@ type (
 		List  []item           `json:",omitempty"`
 		Items map[string]*item `json:",omitempty"`
 		Label label            `json:",omitzero"`
+		Spare item             `json:",omitzero"`
+		Pair  [2]item          `json:",omitzero"`
+		Gift  *item
 	}
 )
-
-func TestKeepUnknownAddsOnlyMembersWithoutAField(t *testing.T) {
-	for _, c := range []struct {
-		value                 any
-		stored, updated, want string
-	}{
-		{account{}, `{"Total":1,"z":12345678901234567890,"\"<":{"a":[1]}}`, `{"Total":2}`, `{"Total":2,"\"<":{"a":[1]},"z":12345678901234567890}`},
-		{account{}, `{"TOTAL":1,"by":"ann","NOTE":"cleared"}`, `{"Total":2}`, `{"Total":2}`},
-		{account{}, `{"Cache":1,"audit":2}`, `{}`, `{"Cache":1,"audit":2}`},
-		{account{}, `null`, `{"Total":2}`, `{"Total":2}`},
-		{&account{}, `{"New":1}`, `{}`, `{"New":1}`},
-		{&account{}, `{"New":1}`, `null`, `null`},
-		{map[string]int{}, `{"deleted":1}`, `{}`, `{}`},
-		{label{}, `{"Former":"a"}`, `{"Text":"a"}`, `{"Text":"a"}`},
-		{1, ` 1`, `2`, `2`},
-	} {
-		got, err := KeepUnknown(reflect.TypeOf(c.value), []byte(c.stored), []byte(c.updated))
-		require.NoError(t, err)
-		require.Equal(t, c.want, string(got))
-	}
-	migrated, err := KeepUnknown(reflect.TypeFor[account](), []byte(`7`), []byte(`{}`))
-	require.NoError(t, err)
-	require.Equal(t, `{}`, string(migrated))
-	_, err = KeepUnknown(reflect.TypeFor[account](), []byte(`{}`), []byte(`[]`))
-	require.ErrorContains(t, err, "no JSON object")
-}
 
 func TestDroppedNamesTheMembersThatTheTypeLoses(t *testing.T) {
 	typ := reflect.TypeFor[account]()
@@ -61,6 +39,8 @@ func TestDroppedNamesTheMembersThatTheTypeLoses(t *testing.T) {
 		`{"List":[{"Price":1},{"Tax":2},{"Tax":3}]}`:           {"List.*.Tax"},
 		`{"Items":{"ann":{"Tax":2},"bob":{"Tax":3},"c":null}}`: {"Items.*.Tax"},
 		`{"Label":{"Text":"a","Color":"red"}}`:                 {"Label.Color"},
+		`{"Spare":{"Price":0,"Tax":2}}`:                        {"Spare.Tax"},
+		`{"Pair":[{"Tax":2}]}`:                                 {"Pair.*.Tax"},
 		`{"Label":{"Text":""}}`:                                nil,
 	} {
 		var value account
@@ -77,5 +57,22 @@ func TestDroppedHidesMapKeysInsideLists(t *testing.T) {
 	reencoded := []byte(`[{"ann":{"Price":0}}]`)
 	for _, value := range []any{[]map[string]item{}, [1]map[string]item{}} {
 		require.Equal(t, []string{"*.*.Tax"}, Dropped(reflect.TypeOf(value), stored, reencoded, reencoded), "%T", value)
+	}
+}
+
+func TestDroppedByMergeNamesOnlyUnintendedLosses(t *testing.T) {
+	const stored = `{"Main":{"Tax":1},"List":[{"Tax":2}],"Items":{"ann":{"Tax":3}},"Label":{"Text":"a","Color":"red"}}`
+	typ := reflect.TypeFor[account]()
+	reencoded := reencode(typ, []byte(stored)).text
+	require.Equal(t, []string{"Label.Color"}, DroppedByMerge(typ, []byte(stored), reencoded, []byte(`{"Main":{"Tax":1},"Label":{"Text":"a"}}`)))
+	require.Equal(t, []string{"Label.Color", "Main.Tax"}, DroppedByMerge(typ, []byte(stored), reencoded, []byte(`{"Main":{}}`)))
+}
+
+func TestDroppedLimitsTheLengthOfPaths(t *testing.T) {
+	stored, updated := nestedValues(1000)
+	paths := Dropped(reflect.TypeFor[olderTree](), stored, updated, updated)
+	require.Contains(t, paths, strings.Repeat("List.*.", 20)+"New")
+	for _, path := range paths {
+		require.Less(t, len(path), maxPrefixBytes+10)
 	}
 }

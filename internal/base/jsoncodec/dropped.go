@@ -1,39 +1,12 @@
 package jsoncodec
 
 import (
-	"bytes"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
 )
-
-// KeepUnknown returns updated, an encoded value of type t, with the members of stored that belong to none
-// of its fields. It keeps nothing unless t is a struct, or a pointer to one, that has no marshaler or
-// unmarshaler, because such a method may use members that no field names. So does a fallback field.
-func KeepUnknown(t reflect.Type, stored, updated []byte) ([]byte, error) {
-	if t = plainType(t); t == nil || t.Kind() != reflect.Struct || string(updated) == "null" {
-		return updated, nil
-	}
-	var members map[string]json.RawMessage
-	if json.Unmarshal(stored, &members) != nil {
-		return updated, nil //nolint:nilerr // the codec has migrated a value without fields, such as a number
-	}
-	merged, ok := bytes.CutSuffix(bytes.TrimSpace(updated), []byte("}"))
-	if !ok || len(merged) == 0 {
-		return nil, fmt.Errorf("the new value %.40q is no JSON object", updated)
-	}
-	merged, info := slices.Clip(merged), infoOf(t)
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if _, known := info.field(name); !known {
-			quoted, _ := marshalPlain(name) // a string cannot fail
-			merged = appendMember(merged, string(quoted), members[name])
-		}
-	}
-	return append(merged, '}'), nil
-}
 
 // plainType returns t without its pointers, or nil if the type does not determine the encoding.
 func plainType(t reflect.Type) reflect.Type {
@@ -49,6 +22,9 @@ func plainType(t reflect.Type) reflect.Type {
 	return t
 }
 
+// maxPrefixBytes limits the paths of a deeply nested value, whose total size would be quadratic.
+const maxPrefixBytes = 200
+
 // Dropped returns the sorted paths of the members that are lost when updated replaces stored. All three
 // are encoded values of type t, and reencoded is the result of decoding and encoding stored. So a member
 // that reencoded has too was removed on purpose, and does not count. Nor does one with an empty value.
@@ -56,42 +32,73 @@ func plainType(t reflect.Type) reflect.Type {
 // A path has "*" in place of an index or a map's key, as in "Items.*.Price". If a value is not JSON, the
 // result is nil.
 func Dropped(t reflect.Type, stored, reencoded, updated []byte) []string {
+	return comparison{}.run(t, stored, reencoded, updated)
+}
+
+// DroppedByMerge is [Dropped] for the result of a merge such as [KeepUnknown]. It trusts the merge with
+// the structs that the update may have moved or removed, unless they have their own encoding.
+func DroppedByMerge(t reflect.Type, stored, reencoded, merged []byte) []string {
+	return comparison{merged: true}.run(t, stored, reencoded, merged)
+}
+
+// A comparison collects the paths of dropped members.
+type comparison struct {
+	merged bool
+	paths  map[string]bool
+}
+
+func (c comparison) run(t reflect.Type, stored, reencoded, updated []byte) []string {
 	var trees [3]any
 	for i, b := range [][]byte{stored, reencoded, updated} {
 		if json.Unmarshal(b, &trees[i]) != nil {
 			return nil
 		}
 	}
-	paths := make(map[string]bool)
-	addDropped(paths, t, "", trees[0], trees[1], trees[2])
-	return slices.Sorted(maps.Keys(paths))
+	c.paths = make(map[string]bool)
+	c.compare(t, "", trees[0], trees[1], trees[2])
+	return slices.Sorted(maps.Keys(c.paths))
 }
 
-// addDropped compares one part of the values. t is nil if its type is unknown.
-func addDropped(paths map[string]bool, t reflect.Type, prefix string, stored, reencoded, updated any) {
+// compare compares one part of the values. t is nil if its type is unknown.
+func (c comparison) compare(t reflect.Type, prefix string, stored, reencoded, updated any) {
 	t = plainType(t)
+	omitted := t != nil && reencoded == nil // its known members are zero, but it may have others
 	switch stored := stored.(type) {
 	case []any:
-		if reencoded, _ := reencoded.([]any); len(reencoded) == len(stored) {
-			for i := range stored { // the call may have moved the elements, so updated says nothing
-				addDropped(paths, elementType(t), prefix+"*.", stored[i], reencoded[i], nil)
-			}
+		reencoded, _ := reencoded.([]any)
+		if omitted {
+			reencoded = make([]any, len(stored))
+		}
+		if len(reencoded) != len(stored) {
+			return
+		}
+		prefix = extendPrefix(prefix, "*")
+		for i := range stored { // the call may have moved the elements, so updated says nothing
+			c.compare(elementType(t), prefix, stored[i], reencoded[i], nil)
 		}
 	case map[string]any:
 		reencoded, isObject := reencoded.(map[string]any)
-		if !isObject {
+		if !isObject && !omitted {
 			return // a marshaler has converted the value, or an option has omitted it
 		}
 		updated, _ := updated.(map[string]any)
+		trusted := c.merged && t != nil && updated == nil
 		for name, value := range stored {
 			label, partType, known := describeMember(t, name)
-			if kept, ok := counterpart(name, stored, reencoded); ok {
-				addDropped(paths, partType, prefix+label+".", value, kept, updated[name])
-			} else if _, ok := updated[name]; !ok && !known && !isEmptyJSON(value) {
-				paths[prefix+label] = true
+			if kept, ok := counterpart(name, stored, reencoded); ok || known {
+				c.compare(partType, extendPrefix(prefix, label), value, kept, updated[name])
+			} else if _, ok := updated[name]; !ok && !trusted && !isEmptyJSON(value) {
+				c.paths[prefix+label] = true
 			}
 		}
 	}
+}
+
+func extendPrefix(prefix, label string) string {
+	if len(prefix) >= maxPrefixBytes {
+		return prefix
+	}
+	return prefix + label[:min(len(label), maxPrefixBytes)] + "."
 }
 
 func elementType(t reflect.Type) reflect.Type {
