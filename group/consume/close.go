@@ -86,10 +86,10 @@ func (c *Consumer) leaveGroup(ctx context.Context) error {
 	}
 	var err error
 	if !c.cfg.Manual {
-		err = c.commitProcessedOffsets(ctx, nil)
+		err = c.commitAllProcessed(ctx)
 	}
 	if bodyAbandoned {
-		return c.leaveGroupError("a loop body still runs", cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
+		return errors.Join(err, c.leaveGroupError("a loop body still runs", cmp.Or(context.Cause(ctx), context.DeadlineExceeded)))
 	}
 	c.mu.Lock()
 	c.enqueueRebalanceJob(func(int) { c.revokeAllAndLeaveGroup() })
@@ -98,7 +98,7 @@ func (c *Consumer) leaveGroup(ctx context.Context) error {
 	case <-c.membership.done:
 		return err
 	case <-ctx.Done():
-		return c.leaveGroupError("the group's coordinator or a call-back did not answer", context.Cause(ctx))
+		return errors.Join(err, c.leaveGroupError("the group's coordinator or a call-back did not answer", context.Cause(ctx)))
 	}
 }
 

@@ -39,13 +39,46 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 // commitRecords implements Commit for an open consumer in a group.
 func (c *Consumer) commitRecords(ctx context.Context, recs []Record) error {
 	if len(recs) == 0 {
-		return c.commitProcessedOffsets(ctx, nil)
+		err := c.commitAllProcessed(ctx)
+		if !c.cfg.Manual {
+			markUnknownIfInterrupted(ctx, err)
+		}
+		return err
 	}
 	commits, err := c.markRecordsProcessed(recs)
 	if err != nil {
 		return err
 	}
-	return c.commitShared(ctx, commits)
+	err = c.commitShared(ctx, commits)
+	markUnknownIfInterrupted(ctx, err)
+	return err
+}
+
+// markUnknownIfInterrupted marks the outcome as unknown if the end of ctx has failed a commit. Even if
+// nothing was sent, its records stay processed, and the consumer's next commit includes them.
+func markUnknownIfInterrupted(ctx context.Context, err error) {
+	if commitErr, ok := errors.AsType[*CommitError](err); ok && errors.Is(err, ctx.Err()) {
+		commitErr.Unknown = true
+	}
+}
+
+// commitAllProcessed commits the processed records of all partitions for a caller that reports the
+// result. Unlike commitProcessedOffsets, it fails if a partition is lost before its commit is confirmed.
+func (c *Consumer) commitAllProcessed(ctx context.Context) error {
+	c.mu.Lock()
+	wanted := c.uncommittedPositions(nil)
+	c.mu.Unlock()
+	if err := c.commitProcessedOffsets(ctx, nil); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, pc := range wanted {
+		if p := pc.partition; p.removed && p.progress.committed.offset < pc.position.offset {
+			return &CommitError{Group: c.cfg.Group, Unknown: true, Err: &Error{p.name, ErrNotAssigned}}
+		}
+	}
+	return nil
 }
 
 // markRecordsProcessed marks records as processed and returns the positions to commit. The highest

@@ -20,8 +20,8 @@ var (
 	// call had no effect.
 	ErrNotAssigned = errors.New("partition is not assigned")
 
-	// ErrOutcomeUnknown means that the commit may or may not have taken effect. Every other error
-	// from Commit means that it has not.
+	// ErrOutcomeUnknown means that the commit may have taken effect, or may still do so. Every other
+	// error from Commit means that it has not.
 	ErrOutcomeUnknown = produce.ErrOutcomeUnknown
 
 	errNoGroup = fmt.Errorf("commit without a group: %w; set Group and Topics", partition.Unsupported)
