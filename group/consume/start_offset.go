@@ -8,6 +8,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -105,6 +106,9 @@ func (c *Consumer) initPosition(p *partitionState, at, committed offsetEpoch) {
 	if !p.removed && !p.hasPosition {
 		p.resetPosition(at)
 		p.progress.committed = committed
+		if c.cfg.Start == Latest && c.membership.session != nil {
+			c.startedPartitions[p.id] = true
+		}
 		c.noteProgress()
 	}
 }
@@ -223,6 +227,9 @@ func (c *Consumer) defaultStartOffset(p *partitionState, younger bool) (offsetEp
 		if younger {
 			return offsetEpoch{0, log.NoEpoch}, true
 		}
+		if baseline, ok := c.cluster.(optional.StartBaseline); ok && !c.hasStartedBefore(p.id) {
+			return c.startAtCreation(baseline, p.id)
+		}
 	}
 	leaders, _ := c.cluster.Leaders([]partition.ID{p.id})
 	if leaders[0].Broker == partition.NoBroker {
@@ -240,6 +247,24 @@ func (c *Consumer) defaultStartOffset(p *partitionState, younger bool) (offsetEp
 		return unknownOffset, false
 	}
 	return offsetEpoch{c.readableEnd(info.Stable(), info.HighWatermark), log.NoEpoch}, true
+}
+
+// startAtCreation returns the position at which a partition ended when the consumer was created, and
+// false if the lookup failed.
+func (c *Consumer) startAtCreation(baseline optional.StartBaseline, id partition.ID) (offsetEpoch, bool) {
+	if end, known := baseline.EndAtCreation(id); known {
+		return offsetEpoch{end, log.NoEpoch}, true
+	}
+	at, err := c.offsetForTime(c.ctx, id, baseline.CreationTime())
+	return at, err == nil
+}
+
+// hasStartedBefore reports whether the consumer has had a position in a partition. If its group has
+// lost the commit since, a return to the consumer's creation would repeat all that it has read.
+func (c *Consumer) hasStartedBefore(id partition.ID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.startedPartitions[id]
 }
 
 // offsetForTime makes one attempt to find the first record at or after time t.

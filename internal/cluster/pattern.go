@@ -18,10 +18,10 @@ import (
 const forbiddenRecheckInterval = time.Minute
 
 // ForConsumer returns the cluster for a consumer with the given configuration. If cfg.Topics has a
-// pattern, the result also resolves it. With StartLatest, it may wait briefly for current metadata.
+// pattern, the result also resolves it. With StartLatest, it waits briefly for its baseline.
 func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
 	baseline := r.newBaseline(cfg)
-	member := new(memberOrigin)
+	member := &memberOrigin{baseline: baseline}
 	if cfg.Start == consume.AtTime {
 		member.startTime = cfg.Since
 	}
@@ -71,6 +71,7 @@ var (
 	_ optional.PatternMatcher = (*patternRouter)(nil)
 	_ optional.MetadataSyncer = (*patternRouter)(nil)
 	_ optional.PartitionAges  = (*patternRouter)(nil)
+	_ optional.StartBaseline  = (*patternRouter)(nil)
 )
 
 // A candidate is an existing topic whose name a pattern matches.

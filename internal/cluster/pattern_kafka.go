@@ -18,7 +18,7 @@ import (
 // A kafkaPatternRouter is the patternRouter of a group member on Kafka.
 //
 // Kafka does not record whether a topic is younger than a group. So with StartLatest, a new group
-// commits the end offsets of all matching topics before it joins. A matching partition without a
+// commits the baseline of all matching topics before it joins. A matching partition without a
 // commit must then have been created later.
 type kafkaPatternRouter struct {
 	*patternRouter
@@ -67,11 +67,8 @@ func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
 		}
 	}
 	ends, err := parallel.Map(ctx, existing, func(ctx context.Context, id partition.ID) (offsets.PartitionCommit, error) {
-		found, info, err := k.LeaderInfo(ctx, names[id.Topic], id.Partition)
-		if errors.Is(err, partition.Denied) || (err == nil && found != id) {
-			return offsets.PartitionCommit{Offset: -1}, nil
-		}
-		return offsets.PartitionCommit{ID: id, Offset: info.Stable(), Epoch: log.NoEpoch}, err
+		start, err := k.startOffset(ctx, names[id.Topic], id)
+		return offsets.PartitionCommit{ID: id, Offset: start, Epoch: log.NoEpoch}, err
 	})
 	if err != nil {
 		return err
@@ -82,6 +79,26 @@ func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
 		return nil
 	}
 	return k.CommitFor(ctx, k.group, ends)
+}
+
+// startOffset returns where a partition ended when the consumer was created, or -1 if the topic is
+// forbidden or has been recreated.
+func (k *kafkaPatternRouter) startOffset(ctx context.Context, topic string, id partition.ID) (log.Offset, error) {
+	if end, known := k.EndAtCreation(id); known {
+		return end, nil
+	}
+	resp := partition.FindTimeResponse{Offset: -1}
+	err := k.AskLeader(ctx, topic, id.Partition, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+		if found != id {
+			return partition.OK, nil
+		}
+		resp, err = k.Router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: k.CreationTime()})
+		return resp.Code, err
+	})
+	if errors.Is(err, partition.Denied) {
+		return -1, nil
+	}
+	return resp.Offset, err
 }
 
 func (k *kafkaPatternRouter) mayBeReadable(topic string) bool {

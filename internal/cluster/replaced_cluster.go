@@ -92,10 +92,14 @@ func (p *patternRouter) Heartbeat(ctx context.Context, req group.HeartbeatReques
 type memberOrigin struct {
 	cluster   atomic.Pointer[partition.UUID]
 	startTime int64 // see group.HeartbeatRequest
+	baseline  *baseline
 }
 
 // heartbeat sends a heartbeat, or makes the member rejoin if its epoch is from another cluster.
 func (m *memberOrigin) heartbeat(ctx context.Context, r *Router, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	if req.Epoch == group.Join {
+		req.Seen = m.baseline.seenForJoin(r, req.Seen)
+	}
 	req = r.withSeenOfCurrentCluster(ctx, req)
 	req.StartTime = m.startTime
 	if v, dialled := r.View.(*remoteMetadataView); dialled {

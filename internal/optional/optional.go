@@ -72,6 +72,15 @@ type PartitionAges interface {
 	CreatedLater(partition.ID) bool
 }
 
+// A StartBaseline is a consume.Cluster that knows where the partitions ended when the consumer was created.
+type StartBaseline interface {
+	// EndAtCreation returns the offset up to which a partition was readable then, without waiting. It is
+	// 0 for a younger partition. If it is not known, the consumer starts at CreationTime.
+	EndAtCreation(partition.ID) (end log.Offset, known bool)
+	// CreationTime is in Unix milliseconds.
+	CreationTime() int64
+}
+
 // A PositionValidator is a consume.Cluster that knows where partitions have lost records.
 type PositionValidator interface {
 	// LossyEpoch returns the partition's [partition.State.LossyEpoch], without waiting.

@@ -164,14 +164,15 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 // startSubscription starts the goroutine of a subscription. When the subscription ends, it calls
 // cleanup with the error that ended it, or with nil.
 func (s *Subscriber) startSubscription(ctx context.Context, cfg samsa.ConsumerConfig, cleanup func(error)) (<-chan *message.Message, error) {
+	consumer, err := s.client.NewConsumer(cfg) // may wait, and so must not hold mu
+	if err != nil {
+		return nil, fmt.Errorf("watermill: %w", err)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ctx.Err() != nil {
+		_ = consumer.Close() // it has not started, so this neither waits nor fails
 		return nil, fmt.Errorf("watermill: %w: this subscriber was closed", samsa.ErrClosed)
-	}
-	consumer, err := s.client.NewConsumer(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("watermill: %w", err)
 	}
 	out := make(chan *message.Message)
 	s.subscriptions.Go(func() {

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,13 +65,14 @@ func TestStartLatestSkipsOldRecordsThatStaleMetadataLacks(t *testing.T) {
 	forEachLatestConsumer(t, func(t *testing.T, cfg samsa.ConsumerConfig) {
 		cluster := samsatest.Start(t, 1)
 		f := &patternFixture{t: t, admin: cluster.Broker(1).Client(), client: cluster.Client()}
-		delays := []time.Duration{100 * time.Millisecond}
-		if cfg.Group == "" { // NewConsumer returns before the metadata has arrived
-			delays = append(delays, 1500*time.Millisecond)
-		}
-		for _, delay := range delays {
+		// With the longer delay, NewConsumer returns before the metadata has arrived.
+		for i, delay := range []time.Duration{100 * time.Millisecond, 1500 * time.Millisecond} {
+			if cfg.Group != "" {
+				cfg.Group = fmt.Sprint("g", i)
+			}
 			cluster.Delay(1, 0, delay)
 			f.send("old", "orders.eu")
+			time.Sleep(time.Millisecond) // a start by time includes the current millisecond
 			c := f.subscribe(cfg, cfg.Topics...)
 			cluster.Heal()
 			time.Sleep(2 * delay)
@@ -78,5 +80,45 @@ func TestStartLatestSkipsOldRecordsThatStaleMetadataLacks(t *testing.T) {
 			require.NoError(t, f.admin.DeleteTopic(t.Context(), "orders.eu"))
 			synctest.Wait()
 		}
+	})
+}
+
+func TestStartLatestBeginsAtNewConsumer(t *testing.T) {
+	forEachLatestConsumer(t, func(t *testing.T, cfg samsa.ConsumerConfig) {
+		f := newPatternFixture(t)
+		f.send("old", "orders.eu")
+		c := f.subscribe(cfg, cfg.Topics...)
+		f.send("new", "orders.eu") // with the same timestamp
+		require.Equal(t, []string{"orders.eu=new"}, f.drain(c))
+	})
+}
+
+func TestStartLatestBeginsAtTheTimeOfNewConsumerInAnOutage(t *testing.T) {
+	forEachLatestConsumer(t, func(t *testing.T, cfg samsa.ConsumerConfig) {
+		cluster := samsatest.Setup(t)
+		f := &patternFixture{t: t, admin: cluster.Broker(1).Client(), client: cluster.Client()}
+		f.send("old", "orders.eu")
+		time.Sleep(time.Millisecond)
+		cluster.Cut(0, 1)
+		began := time.Now()
+		c := f.subscribe(cfg, cfg.Topics...)
+		require.Equal(t, time.Second, time.Since(began))
+		f.send("new", "orders.eu")
+		cluster.Heal()
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"orders.eu=new"}, f.drain(c))
+	})
+}
+
+func TestStartLatestYieldsToTheCommitsOfAGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newPatternFixture(t)
+		cfg := samsa.ConsumerConfig{Group: "g", Start: samsa.StartLatest}
+		f.send("old", "orders.eu")
+		c := f.subscribe(cfg, "orders.eu")
+		require.Empty(t, f.drain(c))
+		require.NoError(t, c.Close())
+		f.send("while down", "orders.eu")
+		require.Equal(t, []string{"orders.eu=while down"}, f.drain(f.subscribe(cfg, "orders.eu")))
 	})
 }

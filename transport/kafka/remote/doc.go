@@ -19,8 +19,8 @@
 //   - Retention deletes records that a handler has yet to finish, also with the default of 7 days.
 //   - The committed offsets of a group without members expire after Kafka's
 //     offsets.retention.minutes, which is 7 days by default.
-//   - [samsa.StartLatest] also applies to partitions that are added after the group has started.
-//     The group skips records that were written to such a partition before the group discovered it.
+//   - [samsa.StartLatest] also applies to partitions that are added after the group has started. The
+//     group skips the records that such a partition had when its first reader there was created.
 //     Topics that a pattern matches are exempt, unless Kafka has deleted the group, which then counts
 //     as new. Kafka does that within 10 minutes by default if the group has neither members nor
 //     committed offsets. So if a pattern has no match yet, use [samsa.StartEarliest].
