@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/base/warnlog"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/transactor"
 	"github.com/samsalog/samsa/partition/produce"
@@ -87,7 +87,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 		return nil, fmt.Errorf("samsa: dial %q: set Transport, and Addrs without empty ones", cfg.Addrs)
 	}
 	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
+		cfg.Logger = warnlog.New()
 	}
 	l, err := cfg.Transport.Join("", nil)
 	if err != nil {

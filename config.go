@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/sysmem"
+	"github.com/samsalog/samsa/internal/base/warnlog"
 	"github.com/samsalog/samsa/internal/base/workdir"
 	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/internal/txn"
@@ -28,8 +29,8 @@ type Voter = quorum.Voter
 
 // Config configures a broker. It needs Dir or InMemory. Without other fields, the broker is standalone.
 //
-// A broker opens no port unless Addr is set. It installs no signal handlers, never exits the process,
-// and prints nothing. Several brokers can run in one process. Samsa measures the delay of Go's scheduler
+// A broker opens no port unless Addr is set. It installs no signal handlers, and never exits the
+// process. Several brokers can run in one process. Samsa measures the delay of Go's scheduler
 // once for the whole process, and all its handlers pause briefly together while that delay is high.
 type Config struct {
 	// ID identifies the broker in its cluster. It must not be negative, and must stay the same
@@ -299,7 +300,9 @@ type Config struct {
 	// Zero means that groups are kept as long as their topics.
 	GroupExpiry time.Duration
 
-	// Logger receives the broker's log messages. If it is nil, nothing is logged.
+	// Logger receives the log messages of the broker and its own client.
+	//
+	// By default, warnings and errors go to [slog.Default]. For silence, use [slog.DiscardHandler].
 	Logger *slog.Logger
 }
 
@@ -328,7 +331,7 @@ func (c Config) withDefaults() Config {
 		c.ElectionTimeout = time.Second
 	}
 	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
+		c.Logger = warnlog.New()
 	}
 	return c
 }
@@ -427,6 +430,8 @@ type DialConfig struct {
 	// Transport connects the client to the brokers. It is required.
 	Transport transport.Transport
 
-	// Logger receives the client's log messages. If it is nil, nothing is logged.
+	// Logger receives the client's log messages.
+	//
+	// By default, warnings and errors go to [slog.Default]. For silence, use [slog.DiscardHandler].
 	Logger *slog.Logger
 }

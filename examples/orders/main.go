@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"log/slog"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
@@ -57,7 +58,8 @@ func thankCustomers(ctx context.Context, client *samsa.Client, mailer *fakeMaile
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	mailer.notifyAfter(count, stop)
-	check(handle.RunTyped(ctx, client, handle.Config{Group: "mail"}, orders, func(ctx context.Context, o Order) error {
+	cfg := handle.Config{Group: "mail", Logger: slog.New(slog.DiscardHandler)} // This example prints the failures itself.
+	check(handle.RunTyped(ctx, client, cfg, orders, func(ctx context.Context, o Order) error {
 		err := mailer.send(o.Customer, "thank you for "+o.Item)
 		if errors.Is(err, errNoMailbox) {
 			return handle.Permanent(err) // Do not retry: the order becomes a dead letter immediately.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -83,13 +84,14 @@ func (n *Dialer) dialNetwork(ctx context.Context, con *Console, timeout time.Dur
 	}
 	first, cancel := context.WithTimeout(ctx, firstDialTimeout)
 	defer cancel()
-	client, err := samsa.Dial(first, samsa.DialConfig{Addrs: addrs, Transport: t})
+	dialCfg := samsa.DialConfig{Addrs: addrs, Transport: t, Logger: slog.New(slog.DiscardHandler)} // a command prints its own messages
+	client, err := samsa.Dial(first, dialCfg)
 	if guessed && errors.Is(err, transport.ErrGone) {
 		return nil, UsageError(fmt.Sprintf("%s. No samsa serve listens at %s\n%s", errNoAddr, n.addrs, dirHint))
 	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && n.flagHintForDialError(err) == "" {
 		con.ShowProgress("no broker answers at %s; trying for %v", n.addrs, timeout)
-		client, err = samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: t})
+		client, err = samsa.Dial(ctx, dialCfg)
 	}
 	file, isPathErr := errors.AsType[*fs.PathError](err)
 	switch {

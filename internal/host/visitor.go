@@ -3,6 +3,7 @@ package host
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"net"
 	"net/http"
 
@@ -34,7 +35,8 @@ func (v visitor) caller() acl.Caller { return acl.Caller{Principal: acl.User(v.l
 // dial returns a client that reaches the cluster through broker, and to which the visitor's ACLs apply.
 func (v visitor) dial(ctx context.Context, broker *samsa.Broker) (*samsa.Client, error) {
 	link := visitorLink{unexported.Client(broker.Client()).Relay, transport.Peer{Name: v.login, Remote: net.JoinHostPort(v.host, "0")}}
-	return samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"this broker"}, Transport: link})
+	silent := slog.New(slog.DiscardHandler) // the page shows the client's errors to its visitor
+	return samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"this broker"}, Transport: link, Logger: silent})
 }
 
 // A visitorLink is the transport of a visitor's client, and also its node.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -133,7 +134,7 @@ func (t *target) openBroker(ctx context.Context, con *cli.Console) (*samsa.Broke
 	} else if err != nil {
 		return nil, err
 	}
-	broker, err := samsa.Open(ctx, samsa.Config{ID: cmp.Or(t.id, id), Dir: t.dir})
+	broker, err := samsa.Open(ctx, samsa.Config{ID: cmp.Or(t.id, id), Dir: t.dir, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}

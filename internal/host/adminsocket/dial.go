@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"sync"
 
@@ -16,14 +17,15 @@ import (
 var ErrUnreachable = errors.New("the admin socket is unreachable")
 
 // Dial returns a client of the cluster whose broker is running in dir. Without a socket it fails at
-// once, with [ErrUnreachable]. The client reconnects if the broker restarts.
+// once, with [ErrUnreachable]. The client reconnects if the broker restarts. It is for commands, and
+// logs nothing.
 func Dial(ctx context.Context, dir string) (*samsa.Client, error) {
 	t := &clientTransport{path: socketPath(dir)}
 	var err error
 	if t.first, err = t.dial(ctx, ""); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{dir}, Transport: t})
+	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{dir}, Transport: t, Logger: slog.New(slog.DiscardHandler)})
 	if unused := t.takeFirst(); unused != nil {
 		unused.Close()
 	}

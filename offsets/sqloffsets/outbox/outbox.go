@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/warnlog"
 	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
@@ -116,10 +117,14 @@ func New(db *sql.DB, cfg Config) (*Outbox, error) {
 
 // defaultLogger never discards, because Relay reports its failures only in the log.
 func defaultLogger(client *samsa.Client) *slog.Logger {
-	if client == nil || cluster.Of(client).Router.Logger.Handler() == slog.DiscardHandler {
+	if client == nil {
 		return slog.Default()
 	}
-	return cluster.Of(client).Router.Logger
+	logger := cluster.Of(client).Router.Logger
+	if warnlog.Is(logger) || logger.Handler() == slog.DiscardHandler {
+		return slog.Default()
+	}
+	return logger
 }
 
 func (o *Outbox) router() *cluster.Router { return cluster.Of(o.cfg.Client).Router }

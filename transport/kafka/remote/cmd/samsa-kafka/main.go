@@ -15,6 +15,7 @@ import (
 	"crypto/x509"
 	"flag" //nolint:depguard // a program has flags
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal" //nolint:depguard // a program may handle signals
 	"strings"
@@ -82,7 +83,7 @@ func (s *source) dial(ctx context.Context) (*samsa.Client, error) {
 		}
 		kafka.Options = append(kafka.Options, kgo.SASL(mechanism))
 	}
-	return samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: kafka})
+	return samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: kafka, Logger: slog.New(slog.DiscardHandler)})
 }
 
 func (s *source) tlsConfig() (*tls.Config, error) {
