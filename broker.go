@@ -126,7 +126,7 @@ func (b *Broker) Ready(ctx context.Context) error { return b.core.Ready(ctx) }
 func (b *Broker) InSync(ctx context.Context) error { return b.core.InSync(ctx) }
 
 // Shutdown stops the broker gracefully, without interrupting the rest of the cluster:
-//  1. The consumers of the broker's own client leave their groups, within 5 s.
+//  1. The consumers of the broker's own client commit and leave their groups, within 5 s.
 //  2. Its producers reject new records, and deliver those that they have already accepted.
 //  3. Each backup.Run of that client makes a last point, within half of the time until ctx's deadline.
 //     That includes one whose context has ended in the last 5 minutes. If backup.Recover has not
@@ -142,12 +142,13 @@ func (b *Broker) InSync(ctx context.Context) error { return b.core.InSync(ctx) }
 //
 // If ctx ends first, Shutdown stops the broker as [Broker.Close] does, and returns the context's
 // error. If records could not be delivered, the error says how many, including the earlier failures
-// that [Producer.Flush] would report. A failure of step 3 is an error too, unless other brokers have
-// stopped and the cluster is unavailable for that reason, or another process writes the same archive.
+// that [Producer.Flush] would report. If a consumer's last commit has failed, the error names the
+// group, which may get those records again. A failure of step 3 is an error too, unless other brokers
+// have stopped and the cluster is unavailable for that reason, or another process writes the same archive.
 func (b *Broker) Shutdown(ctx context.Context) error { return b.core.Shutdown(ctx) }
 
 // Close stops the broker without handing over its partitions. The broker's own client is closed as
-// by [Client.Close], so its consumers leave their groups and undelivered records are abandoned, and
+// by [Client.Close], so its consumers and producers get 5 s to commit and deliver, and then
 // the logs are flushed. Other brokers take over only afterwards; use [Broker.Shutdown] to avoid
 // that interruption. Close returns when all of the broker's goroutines have exited. Calling it
 // again has no effect.
@@ -462,7 +463,7 @@ func (b *brokerCore) Shutdown(ctx context.Context) error {
 		return b.Close()
 	}
 	dropped := b.client.produceCounts.WatchDroppedRecords()
-	b.client.leaveGroups(ctx) // first, while this broker may still be their coordinator
+	commitErr := b.client.leaveGroups(ctx) // first, while this broker may still be their coordinator
 	b.replicaNode.AwaitDisk(ctx, b.client.closeProducers(ctx), hungDiskCloseTimeout)
 	backupErr := b.client.backups.Finish(ctx)
 	err := b.replicaNode.HandOver(ctx)
@@ -470,7 +471,7 @@ func (b *brokerCore) Shutdown(ctx context.Context) error {
 	if lost := dropped(); lost != nil {
 		err = errors.Join(lost, cmp.Or(err, context.Cause(ctx)))
 	}
-	return errors.Join(cluster.WrapError(fmt.Sprintf("shut down broker %d", b.cfg.ID), errors.Join(err, backupErr)), closeErr)
+	return errors.Join(cluster.WrapError(fmt.Sprintf("shut down broker %d", b.cfg.ID), errors.Join(err, commitErr, backupErr)), closeErr)
 }
 
 func (b *brokerCore) Close() error {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
@@ -104,10 +106,10 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 }
 
 // Close closes the client's consumers, transactors and producers, and the connections of a client
-// from [Dial]. The consumers commit their processed records and leave their groups as in [Consumer.Close],
-// concurrently and within 5 s. Records that the producers have not delivered yet are abandoned, so
-// call [Producer.Flush] first. The error counts the failed records that had no callback and that no
-// Flush has reported. A second call waits for the first to finish.
+// from [Dial]. Within 5 s in all, the consumers commit their processed records and leave their groups
+// as in [Consumer.Close], and the producers deliver their queued records. Any records that remain then
+// fail. The error counts the failed records that had no callback and that no [Producer.Flush] has
+// reported. A second call waits for the first to finish.
 //
 // If the context of a backup.Run with this client has ended, Close waits for its last point. Any other
 // backup stops without one.
@@ -117,15 +119,21 @@ func (c *Client) Close() error {
 	return cluster.WrapError("close client", dropped())
 }
 
+// closeTimeout is how long the producers of a closing client may deliver. It includes the time that
+// the consumers take, which have the same limit.
+const closeTimeout = 5 * time.Second
+
 // close is Close without the error. A broker uses it because its own Close or Shutdown reports the
 // dropped records.
 func (c *Client) close() {
 	c.closeLock <- struct{}{}
 	defer func() { <-c.closeLock }()
-	c.leaveGroups(context.Background()) // before the producers, because the body of a consumer loop may still send
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	<-c.closeProducers(ended)
+	delivery, cancel := context.WithTimeout(c.router.Context(), closeTimeout) // a closed router delivers nothing
+	defer cancel()
+	c.stopLingering()
+	// The consumers close first, because the body of a loop may still send. They log their failures.
+	_ = c.leaveGroups(context.Background())
+	<-c.closeProducers(delivery)
 	c.mu.Lock()
 	clear(c.consumers)
 	clear(c.transactors)
@@ -143,6 +151,17 @@ func (c *Client) close() {
 func (c *Client) failRequests() {
 	c.router.Close()
 	<-c.closeProducers(c.router.Context())
+}
+
+// stopLingering makes the producers send their queued records now, without waiting for the results.
+func (c *Client) stopLingering() {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for p := range c.producers {
+		_ = p.inner.Flush(ended)
+	}
 }
 
 // closeProducers closes all producers in the background and rejects new ones. The producers keep
@@ -165,19 +184,22 @@ func (c *Client) closeProducers(ctx context.Context) <-chan struct{} {
 }
 
 // leaveGroups closes all consumers and transactors concurrently. It also makes the client reject
-// new ones, each of which would need additional time.
-func (c *Client) leaveGroups(ctx context.Context) {
+// new ones, each of which would need additional time. It logs the consumers' failures, and returns
+// those that have lost a last commit.
+func (c *Client) leaveGroups(ctx context.Context) error {
 	var leaving sync.WaitGroup
 	c.mu.Lock()
 	c.leavingGroups = true
-	for consumer := range c.consumers {
-		leaving.Go(func() { consumer.closeAndLog(ctx) })
+	lostCommits := make([]error, len(c.consumers))
+	for i, consumer := range slices.Collect(maps.Keys(c.consumers)) {
+		leaving.Go(func() { lostCommits[i] = consumer.closeWithClient(ctx) })
 	}
 	for t := range c.transactors {
 		leaving.Go(func() { t.inner.Close(ctx) })
 	}
 	c.mu.Unlock()
 	leaving.Wait()
+	return errors.Join(lostCommits...)
 }
 
 // registerForClose adds a producer, consumer or transactor to the set that is closed with the client. It fails

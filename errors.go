@@ -19,7 +19,7 @@ var (
 	// ErrOutcomeUnknown means that a record was sent but no final response arrived. The record may
 	// be in the log, or may still get there. Send it again only if a duplicate is acceptable. After
 	// any other error from a send, the record is not in the log. If the context ended, the error
-	// also matches ctx.Err(). For a transaction, see [Transactor.Do].
+	// also matches ctx.Err(). See also [Consumer.Commit] and [Transactor.Do].
 	ErrOutcomeUnknown error = produce.ErrOutcomeUnknown
 
 	// ErrTimeout means that the delivery timeout has expired. If the error also matches

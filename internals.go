@@ -25,6 +25,9 @@ var _ = cluster.RegisterRoot(cluster.RootFuncs{
 	ValidateRecord: func(ctx context.Context, p, rec any) error {
 		return wrapSendError(p.(*Producer).inner.Validate(ctx, rec.(*Record).toProducerRecord()))
 	},
+	SendBounded: func(ctx context.Context, p, rec any, done func(error)) {
+		p.(*Producer).sendBounded(ctx, rec.(*Record), done)
+	},
 	StoreInTransaction: func(tx, recs any) error { return tx.(*Tx).store(recs.([]Record)) },
 })
 
@@ -36,5 +39,6 @@ func clientInternals(client any) cluster.ClientInternals {
 	return cluster.ClientInternals{
 		Router: c.router, Home: c.owningBroker, Authorize: c.authorize, InMemory: c.inMemory, Dir: c.dir,
 		Backups: &c.backups, HoldTopicCreation: c.holdTopicCreation, Relay: c.relay, Disconnect: c.disconnect, Policy: c.router.Policy,
+		LeaveGroups: c.leaveGroups,
 	}
 }

@@ -39,7 +39,7 @@ type ProducerConfig struct {
 
 	// BufferBytes limits the records that are waiting to be sent or acknowledged, so that they take at
 	// most about twice as much memory. A record counts its size, but at least about 110 bytes, or about
-	// 500 if it has a context of its own.
+	// 500 if its call waits for it with a context of its own.
 	// When the buffer is full, sends block until space is free or their context ends. Over a slow
 	// connection the producer may buffer less, so that the records still arrive within
 	// DeliveryTimeout. A partition that has no leader, is below MinISR or refuses its batches blocks
@@ -146,10 +146,8 @@ func (p *Producer) Send(ctx context.Context, rec Record) (Record, error) {
 // and once for a topic that does not exist (see ProducerConfig.DeliveryTimeout). The caller may
 // reuse the memory of rec as soon as SendAsync returns.
 //
-// If ctx ends before the record is acknowledged, the send fails, even after SendAsync has returned. A record
-// in flight may still be stored. The context of an HTTP request ends when its handler returns, so detach it:
-//
-//	producer.SendAsync(context.WithoutCancel(r.Context()), rec, nil)
+// ctx limits only the call: if it ends before the record is queued, the send fails. A queued record
+// outlives ctx, and is limited by ProducerConfig.DeliveryTimeout.
 //
 // done is called exactly once, in order within each partition, even if the record is rejected
 // immediately. It receives the record's topic, partition, offset, epoch and time, but not its key,
@@ -169,7 +167,15 @@ func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, 
 	if done != nil {
 		to = p.receiverFor(ctx, done)
 	}
-	p.inner.Send(ctx, &in, to)
+	p.inner.Enqueue(ctx, &in, to)
+}
+
+// sendBounded implements [cluster.SendBounded].
+func (p *Producer) sendBounded(ctx context.Context, rec *Record, done func(error)) {
+	in := rec.toProducerRecord()
+	p.inner.Send(ctx, &in, produce.ReceiverFunc(func(_ produce.RecordMetadata, err error) {
+		done(p.explainSendError(ctx, err))
+	}))
 }
 
 // receiverFor adapts the callback of SendAsync. Naming the cause of a timeout costs an allocation for each

@@ -59,7 +59,8 @@ func (c *Cluster) crashBroker(id samsa.BrokerID, power bool) error {
 	}
 	c.network.Detach(transport.Addr(c.brokerAddr(id)))
 	h.disk.Fail(errKilled)
-	_ = b.Close() // expected to fail, because the disk does
+	routerOf(b.Client()).Close() // or Close would wait for the client's records and commits
+	_ = b.Close()                // expected to fail, because the disk does
 	if power {
 		return h.disk.PowerFail(nil)
 	}

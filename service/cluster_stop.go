@@ -65,6 +65,23 @@ func (a *App) tolerateClusterStop(name string, run func(context.Context) error) 
 	}
 }
 
+// closeConsumers closes the consumers that the application has left open on the App's broker. Shutdown
+// would do that too, but it reports a lost last commit even if the whole cluster is stopping.
+func (a *App) closeConsumers(limit context.Context) {
+	if a.broker == nil {
+		return
+	}
+	err := unexported.Client(a.client).LeaveGroups(limit)
+	if err == nil {
+		return
+	}
+	if a.otherBrokersHaveStopped() || len(unexported.Router(a.client).UnreachableBrokers(limit)) > 0 {
+		a.logger.Warn("part stopped without its cluster", "part", "consumers", "error", err)
+		return
+	}
+	a.fail("consumers", err)
+}
+
 func (a *App) otherBrokersHaveStopped() bool {
 	stopped := func(b partition.Broker) bool { return b.Fenced || b.Stopping }
 	return a.lacksQuorum() || a.hasPeers() && slices.ContainsFunc(unexported.Router(a.client).View.Brokers(), stopped)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup/storetest"
 	"github.com/samsalog/samsa/transport"
@@ -94,5 +96,45 @@ func TestLastInstanceReportsTheRecordsThatItDrops(t *testing.T) {
 		rec, _ := ledger.Record("b")
 		f.Producer().SendAsync(t.Context(), rec, nil)
 		require.ErrorContains(t, stop(), "1 record")
+	})
+}
+
+// processWithoutCommit leaves a consumer open on the App's client, with a record for its last commit.
+func processWithoutCommit(t *testing.T, f *appFixture) {
+	consumer, err := f.Client().NewConsumer(samsa.ConsumerConfig{Group: "audit", Topics: []string{"ledger"}, CommitInterval: time.Hour})
+	require.NoError(t, err)
+	require.NoError(t, ledger.Send(t.Context(), f.App, "b"))
+	_, err = consumer.Poll(t.Context(), 1)
+	require.NoError(t, err)
+	brief, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	_, err = consumer.Poll(brief, 1)
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+}
+
+func TestLastInstanceOnlyLogsALostCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := transport.NewNetwork()
+		var apps []*appFixture
+		for id := range samsa.BrokerID(3) {
+			apps = append(apps, openFixture(t, Config{Broker: voterOfThree(network, id+1)}))
+		}
+		last := apps[2]
+		processWithoutCommit(t, last)
+		for _, f := range apps {
+			require.NoError(t, f.Close(), f.logged())
+		}
+		require.Regexp(t, "WARN.*part stopped without its cluster.*commit of group audit", last.logged())
+	})
+}
+
+func TestAppReportsACommitThatItsRunningClusterHasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := logtest.NewDisk(vfs.NewMemFS())
+		f := openFixture(t, Config{Broker: samsa.Config{FS: disk}})
+		processWithoutCommit(t, f)
+		disk.Delay(6 * time.Second)
+		time.AfterFunc(5500*time.Millisecond, func() { disk.Delay(0) })
+		require.ErrorContains(t, f.Close(), "commit of group audit")
 	})
 }

@@ -117,6 +117,9 @@ func (a *App) start(ctx context.Context) {
 // may notice it first, or it may happen during the stop.
 func (a *App) stopInstance(limit context.Context) {
 	closedEarly := unexported.Router(a.client).Context().Err() != nil
+	if a.deployment.mode == modeDial { // the client's Close has no context
+		defer context.AfterFunc(limit, unexported.Router(a.client).Close)()
+	}
 	err := a.closeInstance(limit)
 	switch {
 	case a.broker != nil && a.broker.Err() != nil:
@@ -143,6 +146,7 @@ func (a *App) stop() error {
 	step(schedulersPercent, func(limit context.Context) { a.stopStage(limit, stageSchedulers) })
 	step(producersPercent, a.closeResources)
 	step(producersPercent, func(limit context.Context) { a.fail("recovery", await(limit, a.recoveryEnded)) })
+	step(100, a.closeConsumers)
 	stopWatching()
 	step(100, a.stopInstance)
 	a.stopStage(context.Background(), stageTransports) // limited by flushPercent

@@ -92,7 +92,7 @@ func (r replay) run(ctx context.Context, client *samsa.Client) (int64, error) {
 		})
 	}
 	readers.Wait()
-	err = producer.Flush(ctx)
+	err = producer.Close() // Queued records outlive ctx, so wait for them even after a failure.
 	return sent.Load(), cmp.Or(context.Cause(ctx), err)
 }
 

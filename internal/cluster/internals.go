@@ -19,6 +19,7 @@ type RootFuncs struct {
 	NewConsumer        func(client, cfg any, memberSuffix string, bufferBytes int) (consumer any, _ error)
 	SetRecordTopicID   func(record any, id partition.UUID)
 	ValidateRecord     func(ctx context.Context, producer, record any) error
+	SendBounded        func(ctx context.Context, producer, record any, done func(error))
 	StoreInTransaction func(tx, records any) error
 
 	NewMemberTransactor func(client, cfg any) (transactor any, _ error)
@@ -41,6 +42,12 @@ func ValidateRecord(ctx context.Context, producer, record any) error {
 	return Root.ValidateRecord(ctx, producer, record)
 }
 
+// SendBounded is like SendAsync of a *samsa.Producer with a *samsa.Record, but ctx also limits the
+// queued record, as it does for Send. It is for the nested modules only.
+func SendBounded(ctx context.Context, producer, record any, done func(error)) {
+	Root.SendBounded(ctx, producer, record, done)
+}
+
 // ClientInternals holds the parts of a *samsa.Client that the upper layers need.
 type ClientInternals struct {
 	Router *Router
@@ -57,6 +64,9 @@ type ClientInternals struct {
 	// Disconnect fails the client's requests and undelivered records at once, without leaving its groups.
 	// It is nil for a dialled client.
 	Disconnect func()
+	// LeaveGroups closes the client's consumers and transactors, as the first step of a broker's Shutdown
+	// does. Its error has the last commits that were lost.
+	LeaveGroups func(context.Context) error
 	// Policy is [Router.Policy].
 	Policy func(context.Context) (*acl.Policy, error)
 }

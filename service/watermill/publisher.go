@@ -9,6 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 )
 
 var _ message.Publisher = (*Publisher)(nil)
@@ -70,7 +71,7 @@ func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 			continue
 		}
 		results.Add(1)
-		p.producer.SendAsync(messages[i].Context(), rec, func(_ samsa.Record, err error) {
+		cluster.SendBounded(messages[i].Context(), p.producer, &rec, func(err error) {
 			errs[i] = err
 			if errors.Is(err, samsa.ErrUnknownTopic) && messages[i].Context().Err() == nil {
 				unknownTopicErr.Store(&errs[i])

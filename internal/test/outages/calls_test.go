@@ -254,7 +254,7 @@ var calls = []call{
 		return errorOf(p.SendIfUnchanged(ctx, 0, []samsa.Record{{Topic: "accounts", Key: []byte("tea")}}))
 	})},
 	{"Producer.Flush", commit, on(producer, func(ctx context.Context, p *samsa.Producer) error {
-		p.SendAsync(context.WithoutCancel(ctx), event, nil)
+		p.SendAsync(ctx, event, nil)
 		return p.Flush(ctx)
 	})},
 	{"TypedTopic.Send", commit, on(producer, func(ctx context.Context, p *samsa.Producer) error {
@@ -374,7 +374,7 @@ var calls = []call{
 // wrapsLastAttempt has the calls whose error may also match that of their last attempt, as released programs expect.
 var wrapsLastAttempt = []string{
 	"Client.BrokerStatus", "Consumer.Commit", "Consumer.CommitAt", "Consumer.Committed", "Transactor.Init",
-	"Producer.Send", "Producer.SendAll", "Producer.SendAsync", "Producer.SendIf", "Producer.SendIfUnchanged", "Producer.SendTogether", "TypedTopic.Send",
+	"Producer.Send", "Producer.SendAll", "Producer.SendIf", "Producer.SendIfUnchanged", "Producer.SendTogether", "TypedTopic.Send",
 	"service.Topic.Send", "service.Topic.Cancel", "service.Topic.Reschedule", "jobs.Cancel", "jobs.RunNow", "handle.Drop", "handle.SendBack",
 }
 

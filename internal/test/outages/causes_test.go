@@ -106,6 +106,11 @@ func (o outage) check(t *testing.T, name string, err error) {
 		return
 	}
 	assert.Regexp(t, o.cause, err.Error(), name)
+	if name == "Producer.SendAsync" { // whose record outlives the context
+		assert.ErrorIs(t, err, samsa.ErrTimeout, name)
+		assert.Subset(t, append([]string{"ErrOutcomeUnknown", "ErrTimeout"}, o.sendErr...), matchedSentinels(err), name)
+		return
+	}
 	if name != "Client.BrokerStatus" { // which does not retry
 		assert.ErrorIs(t, err, context.DeadlineExceeded, name)
 	}

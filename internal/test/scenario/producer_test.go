@@ -188,21 +188,81 @@ func TestShutdownCountsDroppedRecords(t *testing.T) {
 	}
 }
 
-func TestCloseCountsDroppedRecordsWithoutCallback(t *testing.T) {
+func TestSendAsyncContextLimitsOnlyTheCall(t *testing.T) {
 	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
-		check := func(client *samsa.Client, stop func() error) {
-			p := ordersProducer(t, client, samsa.ProducerConfig{Linger: time.Second})
-			request, cancel := context.WithCancel(ctx)
-			for range 3 {
-				p.SendAsync(request, samsa.Record{Topic: ordersTopic}, nil)
-				p.SendAsync(request, samsa.Record{Topic: ordersTopic}, func(samsa.Record, error) {})
-			}
-			cancel()
-			require.ErrorContains(t, stop(), "dropped 3 records")
-			require.NoError(t, stop())
+		p := ordersProducer(t, c.Client(), samsa.ProducerConfig{BufferBytes: 1000})
+		rec := samsa.Record{Topic: ordersTopic, Value: make([]byte, 600)}
+		c.Delay(0, 1, 2*time.Second)
+		var queued, blocked error
+		request, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		p.SendAsync(request, rec, func(_ samsa.Record, err error) { queued = err })
+		p.SendAsync(request, rec, func(_ samsa.Record, err error) { blocked = err })
+		require.Error(t, request.Err(), "the second call has waited for buffer space")
+		require.NoError(t, p.Flush(ctx))
+		require.NoError(t, queued)
+		require.ErrorIs(t, blocked, context.DeadlineExceeded)
+		c.Heal()
+		require.EqualValues(t, 1, mustInfo(ctx, t, c.Client(), ordersTopic).Partitions[0].End)
+	})
+}
+
+// forEachClose runs test for a dialled client and for a broker's own, each with the call that closes it.
+func forEachClose(t *testing.T, test func(ctx context.Context, t *testing.T, c *samsatest.Cluster, client *samsa.Client, stop func() error)) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		client, err := c.Dial(ctx)
+		require.NoError(t, err)
+		test(ctx, t, c, client, client.Close)
+	})
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		test(ctx, t, c, c.Broker(1).Client(), c.Broker(1).Close)
+	})
+}
+
+func TestCloseDeliversLingeringRecords(t *testing.T) {
+	forEachClose(t, func(ctx context.Context, t *testing.T, c *samsatest.Cluster, client *samsa.Client, stop func() error) {
+		p := ordersProducer(t, client, samsa.ProducerConfig{Linger: 20 * time.Second})
+		for range 100 {
+			p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, nil)
 		}
-		check(c.Client(), c.Client().Close)
-		check(c.Broker(1).Client(), c.Broker(1).Close)
+		require.NoError(t, stop())
+		require.EqualValues(t, 100, mustInfo(ctx, t, c.Client(), ordersTopic).Partitions[0].End)
+	})
+}
+
+func TestCloseCountsDroppedRecordsWithoutCallback(t *testing.T) {
+	forEachClose(t, func(ctx context.Context, t *testing.T, c *samsatest.Cluster, client *samsa.Client, stop func() error) {
+		p := ordersProducer(t, client, samsa.ProducerConfig{})
+		consumer := consumerWithUncommittedRecord(ctx, t, client)
+		defer consumer.Close()
+		for _, id := range c.Brokers() {
+			c.Isolate(id)
+		}
+		failed := 0
+		for range 3 {
+			p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, nil)
+			p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, func(_ samsa.Record, err error) {
+				if err != nil {
+					failed++
+				}
+			})
+		}
+		began := time.Now()
+		require.ErrorContains(t, stop(), "dropped 3 records")
+		require.InDelta(t, 5, time.Since(began).Seconds(), 0.1, "the consumer and the producer share the time")
+		require.Equal(t, 3, failed)
+		require.NoError(t, stop())
+	})
+}
+
+func TestKillDropsQueuedRecordsAtOnce(t *testing.T) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		p := ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{Linger: 20 * time.Second})
+		p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, nil)
+		began := time.Now()
+		require.NoError(t, c.Kill(1))
+		require.Less(t, time.Since(began), 100*time.Millisecond)
+		require.Zero(t, mustInfo(ctx, t, c.Client(), ordersTopic).Partitions[0].End)
 	})
 }
 
@@ -252,12 +312,12 @@ func TestFailedSendWithoutCallbackIsLoggedAndCounted(t *testing.T) {
 		p := ordersProducer(t, broker.Client(), samsa.ProducerConfig{Linger: time.Second})
 		for range 2 {
 			time.Sleep(2 * time.Minute)
-			request, cancel := context.WithCancel(t.Context())
-			for range 50 {
-				p.SendAsync(request, samsa.Record{Topic: ordersTopic}, nil)
-			}
-			p.SendAsync(context.WithoutCancel(request), samsa.Record{Topic: ordersTopic}, nil)
+			ended, cancel := context.WithCancel(t.Context())
 			cancel()
+			for range 50 {
+				p.SendAsync(ended, samsa.Record{Topic: ordersTopic}, nil)
+			}
+			p.SendAsync(t.Context(), samsa.Record{Topic: ordersTopic}, nil)
 		}
 		require.ErrorContains(t, p.Close(), "dropped 100 records")
 		require.Len(t, logged.timesForTopic(ordersTopic), 4)
