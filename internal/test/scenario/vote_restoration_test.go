@@ -76,7 +76,7 @@ func (h *logRecorder) countMessages(prefix string) (n int) {
 func TestVotersWithEmptyDirectoriesAreReplacedInTurn(t *testing.T) {
 	for name, configure := range map[string]func(*samsa.Config){
 		"disks":      func(*samsa.Config) {},
-		"in memory":  func(cfg *samsa.Config) { cfg.FS, cfg.Dir = nil, "" },
+		"in memory":  keepInMemory,
 		"voter only": func(cfg *samsa.Config) { cfg.VoterOnly = cfg.ID == 3 },
 	} {
 		t.Run(name, func(t *testing.T) {
