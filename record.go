@@ -48,7 +48,7 @@ type (
 	//	MaxBatchBytes  int           // maximum size of a batch after compression; default 1 MiB
 	//	Compact        bool          // keep the latest record of each key instead of deleting records by age
 	//	Durability     Durability    // default Synced
-	//	KeyHash        KeyHash       // hash function of ByKey; default XXHash64; use Murmur2 if Kafka clients also write to the topic
+	//	KeyHash        KeyHash       // hash function of ByKey; default Murmur2, or XXHash64 if one of the application's topics has that
 	//
 	//	SegmentAge         time.Duration // roll segments at least this often; by default, as often as retention and compaction require
 	//	MinCompactionLag   time.Duration // how long a record is safe from compaction; zero or -1 for no minimum
@@ -63,7 +63,7 @@ type (
 	//	KeyHistory bool // index every record by its key; Retention and RetentionBytes then default to no limit
 	TopicConfig = partition.TopicConfig
 	// KeyHash is the hash function that maps keys to partitions. It is fixed when a topic is
-	// created. The values are [XXHash64] and [Murmur2].
+	// created. The values are [Murmur2] and [XXHash64]. Zero leaves the choice to the cluster.
 	KeyHash = partition.KeyHash
 	// A Partitioner chooses the partition of a record. The built-in ones are [ByKey] and [Manual].
 	// Its method is:
@@ -110,11 +110,11 @@ const (
 	Zstd          = log.Zstd
 )
 
-// These are the values of [KeyHash]. XXHash64 is the default. Murmur2 is the function that Kafka's
-// clients use.
+// These are the values of [KeyHash]. Murmur2 is the function of Kafka's Java client. It is the
+// default, except in a cluster in which one of the application's topics has XXHash64.
 const (
-	XXHash64 = partition.XXHash64
 	Murmur2  = partition.Murmur2
+	XXHash64 = partition.XXHash64
 )
 
 // These are the built-in partitioners. ByKey sends records with equal keys to the same partition.

@@ -96,7 +96,7 @@ func (r ChangeTopic) encode(w *wire.Writer) {
 // encodeExtensionFields writes the suffix of a level-4 record: the key hash and the cleanup
 // settings.
 func (c TopicConfig) encodeExtensionFields(w *wire.Writer) {
-	w.Uint8(uint8(c.KeyHash))
+	w.Uint8(c.KeyHash.wireValue())
 	c.encodeCleanupSettings(w)
 }
 
@@ -114,7 +114,7 @@ func (d *decoder) readExtensionFields(configs ...*TopicConfig) {
 }
 
 func (d *decoder) readKeyHashAndCleanupSettings(c *TopicConfig) {
-	c.KeyHash = KeyHash(d.Uint8())
+	c.KeyHash = decodeKeyHash(&d.Reader)
 	if err := c.KeyHash.Check(); err != nil && !d.failed() {
 		d.err = err
 	}

@@ -49,6 +49,25 @@ func TestImageAndCreateTopicRequestPreserveKeyHash(t *testing.T) {
 	require.Equal(t, req, made)
 }
 
+// A controller of 0.9.0 reads field 1 with the value 0 as XXHash64, and skips field 6.
+func TestCreateTopicRequestSeparatesUnspecifiedHashFromXXHash64(t *testing.T) {
+	var released wire.Writer
+	TopicConfig{Name: "a"}.encode(&released)
+	for fields, req := range map[string]CreateTopicRequest{
+		"":       {Config: TopicConfig{Name: "a"}},
+		"010100": {Config: TopicConfig{Name: "a", KeyHash: XXHash64}},
+		"060101": {Config: TopicConfig{Name: "a"}, ChooseKeyHash: true},
+	} {
+		var w wire.Writer
+		req.Encode(&w)
+		require.Equal(t, hex.EncodeToString(released.Bytes())+fields, hex.EncodeToString(w.Bytes()))
+		decoded, err := DecodeCreateTopicRequest(w.Bytes())
+		require.NoError(t, err)
+		require.Equal(t, req, decoded)
+		require.EqualValues(t, 1, req.Config.Level())
+	}
+}
+
 func TestUnknownKeyHashIsRejected(t *testing.T) {
 	good := EncodeRecords([]Record{CreateTopic{Topic: topicWithKeyHash(Murmur2)}})
 	require.EqualValues(t, typeCreateTopicWithKeyHash, good[2])

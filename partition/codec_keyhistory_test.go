@@ -68,6 +68,8 @@ func TestKeyHistoryIsAnOptionalFieldOfMessages(t *testing.T) {
 	off, on := TopicConfig{Name: "a", LogAppendTime: true}, TopicConfig{Name: "a", LogAppendTime: true, KeyHistory: true}
 	requireOptionalField(t, DecodeCreateTopicRequest, CreateTopicRequest{Config: off}, CreateTopicRequest{Config: on})
 	requireOptionalField(t, DecodeAlterTopicRequest, AlterTopicRequest{Config: off}, AlterTopicRequest{Config: on})
+	off.KeyHash = XXHash64 // the following messages describe existing topics
+	on.KeyHash = XXHash64
 	requireOptionalField(t, DecodeRestoreTopicRequest, RestoreTopicRequest{Config: off}, RestoreTopicRequest{Config: on})
 	requireOptionalField(t, DecodeImage, Image{Topics: []Topic{{Config: off}, {Config: off}}}, Image{Topics: []Topic{{Config: off}, {Config: on}}})
 }

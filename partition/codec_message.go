@@ -462,6 +462,7 @@ func DecodeImage(b []byte) (Image, error) {
 	d := newDecoder(b)
 	m := Image{Cluster: d.ID(), Offset: d.readOffset(), Controller: d.readBrokerID(), Voters: decodeBrokerIDs(&d.Reader)}
 	m.Brokers = decodeList(d, maxListLength, minEncodedBrokerSize, DecodeBroker)
+	d.keyHash = XXHash64 // field 2 lists the topics that have another
 	m.Topics = decodeList(d, maxListLength, minEncodedTopicSize, func(*wire.Reader) Topic { return d.readTopic() })
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		switch field {
@@ -504,8 +505,8 @@ func DecodeImage(b []byte) (Image, error) {
 func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 	m.Config.encode(w)
 	w.Field(1, func(w *wire.Writer) {
-		if m.Config.KeyHash != XXHash64 {
-			w.Uint8(uint8(m.Config.KeyHash))
+		if m.Config.KeyHash != 0 {
+			w.Uint8(m.Config.KeyHash.wireValue())
 		}
 	})
 	w.Field(2, m.Config.encodeCleanupSettingsIfSet)
@@ -516,6 +517,11 @@ func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 		}
 	})
 	w.Field(5, m.Config.encodeKeyHistoryIfSet)
+	w.Field(6, func(w *wire.Writer) { // a controller that skips it creates the topic with XXHash64
+		if m.ChooseKeyHash {
+			w.Bool(true)
+		}
+	})
 }
 
 // DecodeCreateTopicRequest is the inverse of Encode. The config is not validated.
@@ -525,7 +531,7 @@ func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		switch field {
 		case 1:
-			m.Config.KeyHash = KeyHash(r.Uint8())
+			m.Config.KeyHash = decodeKeyHash(r)
 		case 2:
 			m.Config.decodeCleanupSettings(r)
 		case 3:
@@ -534,6 +540,8 @@ func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 			m.KafkaConfigs = r.String(maxKafkaConfigsLength)
 		case 5:
 			m.Config.KeyHistory = r.Bool()
+		case 6:
+			m.ChooseKeyHash = r.Bool()
 		}
 	})
 	return m, err

@@ -52,7 +52,7 @@ func TestEachAdditionSurvivesSnapshotAndImage(t *testing.T) {
 	} {
 		topics := make([]Topic, 3)
 		for i, name := range []string{"a", "b", "c"} {
-			topics[i] = Topic{ID: UUID{byte(i + 1)}, Config: TopicConfig{Name: name}}
+			topics[i] = Topic{ID: UUID{byte(i + 1)}, Config: TopicConfig{Name: name, KeyHash: XXHash64}}
 		}
 		add(&topics[1])
 		table, err := Restore(Image{Offset: 9, Topics: topics})
@@ -87,6 +87,7 @@ func TestTopicRequestsCarryAllSettings(t *testing.T) {
 	require.Equal(t, alter, gotAlter)
 
 	replace := ReplaceTopicConfigRequest{Seen: 7, Change: ChangeTopic{Topic: topic.ID, Config: topic.Config, ExpectKafkaConfigs: "a", KafkaConfigs: "b"}}
+	replace.Change.Expect.KeyHash = XXHash64
 	gotReplace, err := DecodeReplaceTopicConfigRequest(encode(&replace))
 	require.NoError(t, err)
 	require.Equal(t, replace, gotReplace)

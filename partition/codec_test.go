@@ -30,13 +30,13 @@ func sampleRecordsOfEveryType() []Record {
 				ID: ridesTopicID,
 				Config: TopicConfig{
 					Name: "rides", Partitions: 1, Replicas: 4, MinISR: 2, Retention: -1, RetentionBytes: 6,
-					SegmentBytes: 7, MaxBatchBytes: 8, Compact: true, Durability: Replicated,
+					SegmentBytes: 7, MaxBatchBytes: 8, Compact: true, Durability: Replicated, KeyHash: XXHash64,
 				},
 				Partitions: []*State{&state},
 			},
 			Members: []Member{{1, 2}},
 		},
-		ChangeTopic{Topic: ridesTopicID, Expect: TopicConfig{Name: "a", MinISR: 1}, Config: TopicConfig{Name: "a", MinISR: 2}},
+		ChangeTopic{Topic: ridesTopicID, Expect: TopicConfig{Name: "a", MinISR: 1, KeyHash: XXHash64}, Config: TopicConfig{Name: "a", MinISR: 2, KeyHash: XXHash64}},
 		ChangePartition{ID: ID{ridesTopicID, 5}, State: state, Members: []Member{{1, 2}, {3, 4}}},
 		DeleteTopic{Topic: ridesTopicID},
 		AddPartitions{Topic: ridesTopicID, Expect: 3, Partitions: []*State{{
@@ -117,6 +117,8 @@ func codecOf[T any, P interface {
 func allMessageCodecs() []messageCodec {
 	id := ID{ridesTopicID, 5}
 	create := sampleRecordsOfEveryType()[2].(CreateTopic).Topic
+	requested := create.Config
+	requested.KeyHash = 0
 	return []messageCodec{
 		codecOf(ProduceRequest{ID: id, Epoch: -1, Acks: AcksNone, TimeoutMs: 3}, DecodeProduceRequest),
 		codecOf(ProduceResponse{Code: NotLeader, First: 1, Epoch: 2, Leader: 3}, DecodeProduceResponse),
@@ -146,11 +148,11 @@ func allMessageCodecs() []messageCodec {
 			Cluster: UUID{1}, Offset: 2, Controller: 3, Voters: ids(4, 5),
 			Brokers: []Broker{{ID: 6, Addr: "x"}, {ID: 7, Fenced: true}}, Topics: []Topic{create},
 		}, DecodeImage),
-		codecOf(CreateTopicRequest{Config: create.Config}, DecodeCreateTopicRequest),
+		codecOf(CreateTopicRequest{Config: requested}, DecodeCreateTopicRequest),
 		codecOf(CreateTopicResponse{Code: InvalidTopic, Text: "no", Topic: ridesTopicID, Offset: 1, Controller: 2}, DecodeCreateTopicResponse),
 		codecOf(DeleteTopicRequest{Seen: 1, Name: "a", Topic: ridesTopicID}, DecodeDeleteTopicRequest),
 		codecOf(AddPartitionsRequest{Seen: 1, Topic: ridesTopicID, Total: 2}, DecodeAddPartitionsRequest),
-		codecOf(AlterTopicRequest{Seen: 1, Topic: ridesTopicID, Config: create.Config}, DecodeAlterTopicRequest),
+		codecOf(AlterTopicRequest{Seen: 1, Topic: ridesTopicID, Config: requested}, DecodeAlterTopicRequest),
 		codecOf(ReassignRequest{Seen: 1, ID: id, Replicas: ids(2, 3)}, DecodeReassignRequest),
 		codecOf(TransferRequest{Seen: 1, ID: id, To: 2}, DecodeTransferRequest),
 		codecOf(VoterRequest{Seen: 1, Add: 2, Remove: 3}, DecodeVoterRequest),

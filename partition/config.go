@@ -136,10 +136,11 @@ type TopicConfig struct {
 	Durability Durability
 
 	// KeyHash is the hash function that maps a record's key to a partition. It cannot be changed
-	// later. If Kafka clients also write to the topic, it must be Murmur2, or they would send a key
-	// to a different partition than Samsa's producers do.
+	// later. Murmur2 puts a key in the same partition as Kafka's Java client does.
 	//
-	// Zero is XXHash64. When the topic already exists, zero matches any hash function.
+	// Zero means Murmur2, or XXHash64 if one of the application's topics has that, so that topics
+	// with equally many partitions stay co-partitioned. When the topic already exists, zero matches
+	// any hash function.
 	KeyHash KeyHash
 
 	// SegmentAge is the maximum time for which a segment accepts new records before a new one is
@@ -207,7 +208,7 @@ type TopicConfig struct {
 
 // WithDefaults returns c with each zero field replaced by its default. brokers is the number of
 // brokers in the cluster, or of voters if that is larger, and inMemory selects the defaults of an
-// in-memory broker. SegmentAge and the fields after it stay zero.
+// in-memory broker. KeyHash and the fields after it stay zero.
 func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	if c.Partitions == 0 {
 		c.Partitions = 1
@@ -253,6 +254,9 @@ func (c TopicConfig) HasDefaultSize() bool {
 
 // Level returns the lowest metadata level at which a topic can have this configuration.
 func (c TopicConfig) Level() int32 {
+	if c.KeyHash == XXHash64 { // a topic that is stored without a hash has this one
+		c.KeyHash = 0
+	}
 	level := int32(1)
 	for _, group := range topicSettings {
 		for _, s := range group.settings {

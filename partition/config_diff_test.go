@@ -12,7 +12,7 @@ import (
 // If an existing topic differs from the requested one in a field, the error names the field, both
 // values, and the call that changes the field.
 func TestTopicConfigMismatchErrorNamesFieldAndHowToChangeIt(t *testing.T) {
-	have := TopicConfig{Name: "rides", Partitions: 6}.WithDefaults(3, false)
+	have := TopicConfig{Name: "rides", Partitions: 6, KeyHash: XXHash64}.WithDefaults(3, false)
 	for _, tt := range []struct {
 		want TopicConfig
 		text string

@@ -43,7 +43,7 @@ func TestEveryTopicSettingIsStoredInRecordOfItsLevel(t *testing.T) {
 		typeCreateTopicWithKeyHistory: LevelOfKeyHistory,
 	}
 	for field := range reflect.TypeFor[TopicConfig]().Fields() {
-		c := withField(TopicConfig{}, field.Name, 1)
+		c := withField(TopicConfig{KeyHash: XXHash64}, field.Name, 1)
 		records := []Record{CreateTopic{Topic: Topic{Config: c}}}
 		entry := EncodeRecords(records)
 		recordType := entry[2] // after the version and the count
@@ -71,7 +71,7 @@ func TestTopicSettingsAreValidatedAtTheirBoundaries(t *testing.T) {
 		{"SegmentBytes", []int64{1024, 1 << 30}, []int64{-1, 0, 1023, 1<<30 + 1}, "it may be 1024 to 1073741824"},
 		{"MaxBatchBytes", []int64{256, 64 << 20}, []int64{-1, 0, 255, 64<<20 + 1}, "it may be 256 to 67108864"},
 		{"Durability", []int64{0, 2}, []int64{3}, "has no level 3"},
-		{"KeyHash", []int64{0, 1}, []int64{2}, "has no value 2"},
+		{"KeyHash", []int64{0, 1, 2}, []int64{3}, "has no value 3"},
 		{"SegmentAge", validOptional, invalidOptional, "-1 for the default"},
 		{"MinCompactionLag", validOptional, invalidOptional, "-1 for none"},
 		{"MaxCompactionLag", validOptional, invalidOptional, "-1 for no limit"},

@@ -45,7 +45,7 @@ func newElectionModel(t *testing.T, seed uint64) *electionModel {
 	}
 	w.apply(CreateTopic{
 		Topic: Topic{
-			ID: ridesTopicID, Config: TopicConfig{Name: "rides", MinISR: 1 + w.rng.IntN(3)},
+			ID: ridesTopicID, Config: TopicConfig{Name: "rides", MinISR: 1 + w.rng.IntN(3), KeyHash: XXHash64},
 			Partitions: []*State{{Replicas: ids(3, 1, 4, 2), ISR: ids(1, 2, 3, 4), Leader: 3}},
 		},
 		Members: members,

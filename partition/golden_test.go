@@ -138,7 +138,7 @@ func TestSnapshotEncodingMatchesGoldenFile(t *testing.T) {
 		ID: UUID{1},
 		Config: TopicConfig{
 			Name: "rides", Partitions: 2, Replicas: 3, MinISR: 4, Retention: 5, RetentionBytes: 6, SegmentBytes: 7,
-			MaxBatchBytes: 8, Compact: true, Durability: Unsynced,
+			MaxBatchBytes: 8, Compact: true, Durability: Unsynced, KeyHash: XXHash64,
 		},
 		Partitions: []*State{{
 			Replicas: ids(13, 12, 11, 14, 15), Origin: ids(11, 12), Target: ids(13, 12), ISR: ids(11, 12), ELR: ids(13, 14), LastKnownELR: ids(15),

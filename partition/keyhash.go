@@ -9,18 +9,19 @@ import (
 
 // A KeyHash is a hash function that maps record keys to partitions. Each topic has one, which
 // [ByKey] uses. A KeyHash is also a [Partitioner]; used as one, it overrides the topic's function.
+//
+// Zero means that none is specified. An existing topic never has it.
 type KeyHash uint8
 
 const (
-	// XXHash64 selects the partition as the xxhash64 of the key modulo the number of partitions. It
-	// is the default.
-	XXHash64 KeyHash = iota
 	// Murmur2 selects the same partition as Kafka's clients: the murmur2 hash of the key, without
 	// its sign bit, modulo the number of partitions.
-	Murmur2
+	Murmur2 KeyHash = 1
+	// XXHash64 selects the partition as the xxhash64 of the key modulo the number of partitions.
+	XXHash64 KeyHash = 2
 )
 
-// Partition implements [Partitioner].
+// Partition implements [Partitioner]. The zero KeyHash partitions like XXHash64.
 func (h KeyHash) Partition(key []byte, partitions int) (PartitionID, bool) {
 	switch {
 	case key == nil || partitions < 1:
@@ -34,7 +35,7 @@ func (h KeyHash) Partition(key []byte, partitions int) (PartitionID, bool) {
 
 // Check returns nil if this release supports h, and otherwise an error that matches [Unsupported].
 func (h KeyHash) Check() error {
-	if h <= Murmur2 {
+	if h <= XXHash64 {
 		return nil
 	}
 	return &Error{Code: Unsupported, Text: fmt.Sprintf("KeyHash has no value %d in this release; a newer one may know it", uint8(h))}
@@ -43,6 +44,8 @@ func (h KeyHash) Check() error {
 // String returns the name of the function.
 func (h KeyHash) String() string {
 	switch h {
+	case 0:
+		return "unspecified"
 	case XXHash64:
 		return "xxhash64"
 	case Murmur2:

@@ -43,6 +43,6 @@ func TestKeyHashSelectsPartitionsAndRejectsUnknownFunction(t *testing.T) {
 		byKey, _ := ByKey.Partition([]byte(key), 1000)
 		require.Equal(t, byKey, own)
 	}
-	require.ErrorIs(t, KeyHash(2).Check(), Unsupported)
+	require.ErrorIs(t, KeyHash(3).Check(), Unsupported)
 	require.Equal(t, "xxhash64 murmur2 key hash 9", XXHash64.String()+" "+Murmur2.String()+" "+KeyHash(9).String())
 }

@@ -279,6 +279,10 @@ type (
 	CreateTopicRequest struct {
 		Config       TopicConfig
 		KafkaConfigs string // see Topic.KafkaConfigs
+
+		// ChooseKeyHash lets the controller choose the hash if Config has none. Otherwise it is
+		// XXHash64, on which the programs of releases up to 0.9.0 may rely.
+		ChooseKeyHash bool
 	}
 	// CreateTopicResponse is the response to a [CreateTopicRequest]. With OK or TopicExists, Topic
 	// is the topic's ID and Offset is a metadata offset at which the topic exists. If the request

@@ -13,7 +13,7 @@ import (
 func newTableWithPin(t *testing.T) (*Table, ID) {
 	id := ID{Topic: UUID{1}}
 	table, err := Restore(Image{Offset: 1, Topics: []Topic{{
-		ID: id.Topic, Config: TopicConfig{Name: "rides"}, Partitions: []*State{{Replicas: ids(1, 2), ISR: ids(1, 2), Leader: 2}},
+		ID: id.Topic, Config: TopicConfig{Name: "rides", KeyHash: XXHash64}, Partitions: []*State{{Replicas: ids(1, 2), ISR: ids(1, 2), Leader: 2}},
 	}}})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, table.DesiredLeader(id))

@@ -11,7 +11,7 @@ import (
 
 // newResizedTable returns a table in a running resize that has changed its only topic.
 func newResizedTable(t testing.TB) *Table {
-	before := TopicConfig{Name: "rides", Replicas: 5, MinISR: 3}
+	before := TopicConfig{Name: "rides", Replicas: 5, MinISR: 3, KeyHash: XXHash64}
 	after := before
 	after.MinISR = 2
 	table, err := Restore(Image{Offset: 1, Topics: []Topic{{ID: UUID{1}, Config: before, Partitions: []*State{{Replicas: ids(1)}}}}})

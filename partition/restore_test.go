@@ -10,7 +10,7 @@ import (
 )
 
 func restoreRecord(id byte, name, mark string) RestoreTopic {
-	topic := Topic{ID: UUID{id}, Config: TopicConfig{Name: name, Partitions: 1, Replicas: 1, MinISR: 1}, Partitions: []*State{{Replicas: ids(1), ISR: ids(1), Leader: 1}}}
+	topic := Topic{ID: UUID{id}, Config: TopicConfig{Name: name, Partitions: 1, Replicas: 1, MinISR: 1, KeyHash: XXHash64}, Partitions: []*State{{Replicas: ids(1), ISR: ids(1), Leader: 1}}}
 	return RestoreTopic{CreateTopic{Topic: topic, Members: []Member{{1, 1}}}, mark}
 }
 

@@ -32,7 +32,7 @@ type sender struct {
 
 // Partition implements [samsa.Partitioner]. It partitions by key and remembers the result.
 func (s *sender) Partition(key []byte, partitions int) (samsa.PartitionID, bool) {
-	p, ok := samsa.ByKey.Partition(key, partitions)
+	p, ok := samsa.Murmur2.Partition(key, partitions)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.partitionByKey[string(key)] = p

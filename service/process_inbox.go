@@ -159,5 +159,5 @@ func (a *App) inheritFromInputs(ctx context.Context, settings samsa.TopicConfig)
 		return settings, nil
 	}
 	settings.Partitions = cmp.Or(settings.Partitions, partitions)
-	return topics.WithReplicationOf(settings, router.ReplicationSources(names...)), nil
+	return router.FollowSources(settings, router.ReplicationSources(names...)), nil
 }

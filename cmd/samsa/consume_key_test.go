@@ -46,7 +46,7 @@ func startKeyedTopics(t *testing.T) *keyedTopics {
 	})
 	k.cluster = cluster
 	k.virtualCLI = virtualCLI{t: t, client: cluster.Client()}
-	k.home, _ = indexed.KeyHash.Partition([]byte("a"), indexed.Partitions)
+	k.home, _ = samsa.Murmur2.Partition([]byte("a"), indexed.Partitions)
 	var err error
 	k.producer, err = k.client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -73,7 +73,7 @@ func (k *keyedTopics) send(recs ...samsa.Record) {
 func (k *keyedTopics) neighbor() string {
 	for i := 0; ; i++ {
 		key := fmt.Sprint("b", i)
-		if p, _ := (samsa.TopicConfig{}).KeyHash.Partition([]byte(key), 3); p == k.home {
+		if p, _ := samsa.Murmur2.Partition([]byte(key), 3); p == k.home {
 			return key
 		}
 	}

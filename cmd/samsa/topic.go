@@ -152,10 +152,7 @@ func formatTopicFlags(cfg samsa.TopicConfig) string {
 	if cfg.Durability != samsa.Synced {
 		text += fmt.Sprintf(" -durability %v", cfg.Durability)
 	}
-	if cfg.KeyHash != samsa.XXHash64 {
-		text += fmt.Sprintf(" -key-hash %v", cfg.KeyHash)
-	}
-	return text
+	return text + fmt.Sprintf(" -key-hash %v", cfg.KeyHash) // its default depends on the cluster
 }
 
 // writeSettingsTable lists every setting that applies to a topic, including the defaults that
@@ -204,11 +201,12 @@ func writeSettingsTable(cfg samsa.TopicConfig, row func(...any)) {
 func defineFixedSettingFlags(f *flagSet, cfg *samsa.TopicConfig) {
 	f.Int64Var(&cfg.SegmentBytes, "segment-bytes", 0, "`size` at which a new segment file starts; only Kafka's tools can change it later (default 64MiB)")
 	defineEnumFlag(f, &cfg.Durability, "durability", "`level` of storage that an acknowledgement guarantees, fixed at creation", samsa.Synced, samsa.Replicated, samsa.Unsynced)
-	defineEnumFlag(f, &cfg.KeyHash, "key-hash", "`function` that maps keys to partitions, fixed at creation; Kafka's clients use murmur2", samsa.XXHash64, samsa.Murmur2)
+	defineEnumFlag(f, &cfg.KeyHash, "key-hash",
+		"`function` that maps keys to partitions, fixed at creation; by default murmur2, unless one of your topics has xxhash64", samsa.Murmur2, samsa.XXHash64)
 }
 
 // checkFixedSettings returns an error if the command line asks for a value that the topic does not have and
-// "topic alter" cannot give it. The cluster cannot check that, because it reads synced and xxhash64 as unset.
+// "topic alter" cannot give it. The cluster cannot check that, because it reads synced as unset.
 func (c *invocation) checkFixedSettings(f *flagSet, name string, want samsa.TopicConfig) error {
 	info, err := c.topicInfo(c.client.Topic(name))
 	if err != nil {
@@ -308,9 +306,10 @@ func createTopic(f *flagSet) func(*invocation) error {
 			create = c.client.EnsureTopic
 		}
 		err := c.wrapChangeError(create(c.ctx, cfg))
-		if err == nil && !*ifNotExists && (isFlagSet(f, "durability") || isFlagSet(f, "key-hash")) {
-			cfg.Replicas = 0                             // CreateTopic has checked it, and accepts the number from before a resize
-			err = c.checkFixedSettings(f, cfg.Name, cfg) // the topic may have existed
+		exists := err == nil || errors.Is(err, samsa.ErrTopicExists)
+		if exists && !*ifNotExists && (isFlagSet(f, "durability") || isFlagSet(f, "key-hash")) {
+			cfg.Replicas = 0 // CreateTopic has checked it, and accepts the number from before a resize
+			err = cmp.Or(c.checkFixedSettings(f, cfg.Name, cfg), err)
 		}
 		if errors.Is(err, samsa.ErrTopicExists) {
 			return fmt.Errorf("%w\nsamsa topic alter changes a topic", err)

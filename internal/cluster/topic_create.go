@@ -36,6 +36,7 @@ func createTopicMethod(req partition.CreateTopicRequest) *protocol.Method[partit
 // even if the existing topic has the requested configuration.
 func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicRequest, exclusive bool) (err error) {
 	defer func() { err = r.Explain(ctx, err, OnController()) }()
+	req.ChooseKeyHash = req.Config.KeyHash == 0
 	cfg, method := req.Config, createTopicMethod(req)
 	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noControllerMessage+": "
 	if !topics.IsInternal(cfg.Name) {

@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// EnsureSupporting creates one of Samsa's own topics, with the replication of the topics that sources names or
-// matches. cfg comes from [topics.Role.Settings].
+// EnsureSupporting creates one of Samsa's own topics, with [Router.FollowSources] for the topics that sources
+// names or matches. cfg comes from [topics.Role.Settings].
 //
 // It accepts an existing topic with any settings, also if the client may not create topics. The exception is a role
 // with [topics.Role.NeedsClaim], for which it always sends the request, and returns the controller's refusal.
@@ -27,11 +27,27 @@ func (r *Router) EnsureSupporting(ctx context.Context, role topics.Role, cfg par
 		owner, _ := topics.ParseName(c.Name)
 		return owner == group && !slices.Contains(sources, c.Name)
 	})
-	err := r.CreateUserTopic(ctx, topics.WithReplicationOf(cfg, matched))
+	err := r.CreateUserTopic(ctx, r.FollowSources(cfg, matched))
 	if !role.NeedsClaim() && (errors.Is(err, partition.TopicExists) || errors.Is(err, partition.Denied)) {
 		if _, findErr := r.Find(ctx, cfg.Name); findErr == nil { // the cached metadata was behind
 			return nil
 		}
 	}
 	return err
+}
+
+// FollowSources returns the configuration of a supporting topic with the replication and the key hash
+// of its sources. If their hashes differ, or the topic exists, the hash in cfg stays.
+func (r *Router) FollowSources(cfg partition.TopicConfig, sources []partition.TopicConfig) partition.TopicConfig {
+	cfg = topics.WithReplicationOf(cfg, sources)
+	if r.IsKafka() { // Kafka stores no hash, so the transport decides
+		cfg.KeyHash = 0
+		return cfg
+	}
+	_, exists := r.View.Topic(cfg.Name)
+	differs := func(s partition.TopicConfig) bool { return s.KeyHash != sources[0].KeyHash }
+	if !exists && len(sources) > 0 && !slices.ContainsFunc(sources, differs) {
+		cfg.KeyHash = sources[0].KeyHash
+	}
+	return cfg
 }

@@ -105,6 +105,7 @@ func (l *modelLog) createTopic(id partition.UUID) partition.CreateTopic {
 		Replicas:   3,
 		MinISR:     2,
 		Compact:    l.rng.IntN(2) == 0,
+		KeyHash:    partition.XXHash64,
 	}
 	l.names[id] = append(l.names[id], cfg.Name)
 	return partition.CreateTopic{Topic: partition.Topic{ID: id, Config: cfg, Partitions: newStates(cfg.Partitions)}, Members: l.members()}

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -35,7 +36,7 @@ func TestConfigRequestsKeepKeyHistoryAndItsRetention(t *testing.T) {
 }
 
 func TestProduceResponseNamesRecordsThatKeyHistoryRejects(t *testing.T) {
-	cfg := samsa.TopicConfig{Partitions: 2, KeyHistory: true}
+	cfg := samsa.TopicConfig{Partitions: 2, KeyHistory: true, KeyHash: samsa.Murmur2}
 	withRecordsFixture(t, cfg, func(ctx context.Context, t *testing.T, f recordsFixture) {
 		keyOf := make(map[partition.PartitionID][]byte)
 		for key := byte(0); len(keyOf) < 2; key++ {
@@ -73,7 +74,7 @@ func TestRejectedKeysAreLoggedOnceWithTheirRemedy(t *testing.T) {
 		remedy string
 	}{
 		"murmur2":         {samsa.TopicConfig{KeyHistory: true, KeyHash: samsa.Murmur2}, true, "partitioner=murmur2_random"},
-		"xxhash64":        {samsa.TopicConfig{KeyHistory: true}, true, "create the topic with KeyHash Murmur2"},
+		"xxhash64":        {samsa.TopicConfig{KeyHistory: true, KeyHash: samsa.XXHash64}, true, "create the topic with KeyHash Murmur2"},
 		"history, no key": {samsa.TopicConfig{KeyHistory: true}, false, "needs a key"},
 		"compact, no key": {samsa.TopicConfig{Compact: true}, false, partition.MissingKey.Error()},
 	} {
@@ -92,7 +93,7 @@ func TestRejectedKeysAreLoggedOnceWithTheirRemedy(t *testing.T) {
 					return w.receiveProduce()
 				}
 				key := []byte("ann")
-				home, _ := tt.topic.KeyHash.Partition(key, 2)
+				home, _ := cmp.Or(tt.topic.KeyHash, samsa.Murmur2).Partition(key, 2)
 				require.Zero(t, produce(key, home).ErrorCode)
 				require.Empty(t, logged.String())
 

@@ -48,6 +48,7 @@ type (
 	//	replica.Discard                replica.DiscardAnswer
 	//	CreateTopic                    partition.CreateTopicResponse
 	//	CreateTopicWithKafkaConfigs    partition.CreateTopicResponse
+	//	CreateTopicChoosingKeyHash     partition.CreateTopicResponse
 	//	partition.DeleteTopicRequest   partition.ChangeResponse
 	//
 	// All other admin requests also get a partition.ChangeResponse. The response to a reassignment
@@ -80,6 +81,10 @@ type CreateTopicWithKafkaConfigs struct {
 	CreateTopic
 	KafkaConfigs string
 }
+
+// CreateTopicChoosingKeyHash is the request of a client that has set
+// [partition.CreateTopicRequest.ChooseKeyHash].
+type CreateTopicChoosingKeyHash struct{ CreateTopicWithKafkaConfigs }
 
 func (Lead) input()            {}
 func (Resign) input()          {}

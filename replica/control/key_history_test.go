@@ -42,7 +42,7 @@ func TestTopicWithKeyHistoryRefusesCompactionAndPartitions(t *testing.T) {
 		partition.AlterTopicRequest{Topic: before.ID, Config: partition.TopicConfig{Compact: true}},
 		partition.AlterTopicRequest{Topic: before.ID, Config: partition.TopicConfig{CompactAndDelete: true}},
 		partition.ReplaceTopicConfigRequest{Change: partition.ChangeTopic{
-			Topic: before.ID, Expect: before.Config, Config: partition.TopicConfig{Name: "a", Compact: true},
+			Topic: before.ID, Expect: before.Config, Config: partition.TopicConfig{Name: "a", KeyHash: partition.XXHash64, Compact: true},
 		}},
 	} {
 		resp := k.sendRequest(req).(partition.ChangeResponse)
@@ -55,7 +55,7 @@ func TestReplaceTopicConfigKeepsKeyHistoryAndItsDefaults(t *testing.T) {
 	k := newUpgradedCluster(t, partition.LevelOfKeyHistory)
 	k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: "a", KeyHistory: true}, Topic: uuid(1)})
 	before, _ := k.table.Topic("a")
-	change := partition.ChangeTopic{Topic: before.ID, Expect: before.Config, Config: partition.TopicConfig{Name: "a", SegmentAge: time.Hour}}
+	change := partition.ChangeTopic{Topic: before.ID, Expect: before.Config, Config: partition.TopicConfig{Name: "a", KeyHash: partition.XXHash64, SegmentAge: time.Hour}}
 	change.Expect.KeyHistory = false // as it is decoded
 	require.Equal(t, partition.OK, k.sendRequest(partition.ReplaceTopicConfigRequest{Change: change}).(partition.ChangeResponse).Code)
 
@@ -69,7 +69,7 @@ func TestFormerlyCompactedTopicRefusesKeyHistory(t *testing.T) {
 	k := newUpgradedCluster(t, partition.LevelOfKeyHistory)
 	k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: "a", Compact: true}, Topic: uuid(1)})
 	before, _ := k.table.Topic("a")
-	change := partition.ChangeTopic{Topic: before.ID, Expect: before.Config, Config: partition.TopicConfig{Name: "a"}}
+	change := partition.ChangeTopic{Topic: before.ID, Expect: before.Config, Config: partition.TopicConfig{Name: "a", KeyHash: partition.XXHash64}}
 	require.Equal(t, partition.OK, k.sendRequest(partition.ReplaceTopicConfigRequest{Change: change}).(partition.ChangeResponse).Code)
 
 	resp := k.sendRequest(partition.AlterTopicRequest{Topic: before.ID, Config: partition.TopicConfig{KeyHistory: true}}).(partition.ChangeResponse)

@@ -78,9 +78,9 @@ func TestCreatingTopicWithKeyHashSettingRaisesMetadataLevel(t *testing.T) {
 	made, _ := k.table.Topic("rides")
 	require.Equal(t, partition.Murmur2, made.Config.KeyHash)
 
-	// XXHash64 is the zero value, which also means "not specified". Repeating the request with it
-	// therefore does not conflict with the existing Murmur2 topic.
 	hashed.KeyHash = partition.XXHash64
+	require.Equal(t, partition.TopicExists, create().Code)
+	hashed.KeyHash = 0
 	require.Equal(t, partition.OK, create().Code)
 	resp := k.sendRequest(partition.AlterTopicRequest{
 		Topic: uuid(1), Config: partition.TopicConfig{Retention: time.Hour},

@@ -48,6 +48,8 @@ func newRequestHandler(in any) requestHandler {
 		return &createTopicHandler{req: in}
 	case CreateTopicWithKafkaConfigs:
 		return &createTopicHandler{req: in.CreateTopic, kafkaConfigs: in.KafkaConfigs}
+	case CreateTopicChoosingKeyHash:
+		return &createTopicHandler{req: in.CreateTopic, kafkaConfigs: in.KafkaConfigs, chooseKeyHash: true}
 	case partition.RestoreTopicRequest:
 		return &restoreTopicHandler{req: in}
 	case partition.FinishRestoreRequest:

@@ -52,7 +52,7 @@ func TestRestoreTopicNeedsFreeNameAndUnusedID(t *testing.T) {
 func TestRestoreWaitsForLevelAndAdaptsTopicToCluster(t *testing.T) {
 	k := newClusterWithBrokers(t, 2)
 	req := partition.RestoreTopicRequest{
-		Config: partition.TopicConfig{Name: "rides", Durability: partition.Replicated}, KafkaConfigs: "a=b\n", FormerlyCompacted: true, Topic: uuid(50), Mark: "m",
+		Config: partition.TopicConfig{Name: "rides", Durability: partition.Replicated, KeyHash: partition.XXHash64}, KafkaConfigs: "a=b\n", FormerlyCompacted: true, Topic: uuid(50), Mark: "m",
 	}
 	k.reportLevel(1, partition.NewestLevel)
 	k.reportLevel(2, partition.LevelOfRestore-1)
@@ -64,7 +64,7 @@ func TestRestoreWaitsForLevelAndAdaptsTopicToCluster(t *testing.T) {
 	require.Equal(t, partition.OK, k.restoreTopic(req).Code)
 	require.GreaterOrEqual(t, k.table.Level(), int32(partition.LevelOfRestore))
 	topic, _ := k.table.TopicByID(req.Topic)
-	require.Equal(t, partition.TopicConfig{Name: "rides"}.WithDefaults(2, false), topic.Config)
+	require.Equal(t, partition.TopicConfig{Name: "rides", KeyHash: partition.XXHash64}.WithDefaults(2, false), topic.Config)
 	require.Equal(t, req.KafkaConfigs, topic.KafkaConfigs)
 	require.True(t, topic.FormerlyCompacted)
 

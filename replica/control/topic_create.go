@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,8 +16,9 @@ import (
 // createTopicHandler handles a request to create a topic.
 type createTopicHandler struct {
 	attemptCounter
-	req          CreateTopic
-	kafkaConfigs string
+	req           CreateTopic
+	kafkaConfigs  string
+	chooseKeyHash bool
 }
 
 func (r *createTopicHandler) errorResponse(code partition.Code) any { return r.reject(code, "") }
@@ -96,10 +98,33 @@ func (r *createTopicHandler) resolveConfig(p *metadataPlan, brokers []partition.
 		cfg = p.withTopicDefaults(r.req.Config, brokers)
 		replicas = cfg.Replicas
 	}
+	if cfg.KeyHash == 0 && r.chooseKeyHash {
+		cfg.KeyHash = p.controller.defaultKeyHash()
+	}
+	cfg.KeyHash = cmp.Or(cfg.KeyHash, partition.XXHash64)
 	if err := cfg.Validate(); err != nil {
 		return cfg, 0, r.reject(partition.InvalidTopic, errorText(err))
 	}
 	return cfg, replicas, nil
+}
+
+// defaultKeyHash returns Murmur2, unless one of the application's topics has XXHash64. A new topic
+// must then have it too, because the application may rely on a key having the same partition in both.
+func (c *Controller) defaultKeyHash() partition.KeyHash {
+	exists := func(name string) bool {
+		_, ok := c.table.Topic(name)
+		return ok
+	}
+	for name := range c.currentTotals().xxhash {
+		t, _ := c.table.Topic(name)
+		if _, role := topics.Classify(t.Config, exists); role == topics.Application {
+			return partition.XXHash64
+		}
+	}
+	if old, _ := c.brokersBelowLevel(partition.LevelOfKeyHash); len(old) > 0 {
+		return partition.XXHash64
+	}
+	return partition.Murmur2
 }
 
 // withTopicDefaults fills in the defaults of a user's topic. brokers is the result of dataBrokers.

@@ -19,12 +19,12 @@ func TestReplaceTopicConfigNeedsUpgradedBrokersAndCurrentConfig(t *testing.T) {
 		change := partition.ChangeTopic{Topic: before.ID, Expect: before.Config, Config: cfg, KafkaConfigs: kafkaConfigs}
 		return k.sendRequest(partition.ReplaceTopicConfigRequest{Change: change}).(partition.ChangeResponse).Code
 	}
-	defaults := partition.TopicConfig{Name: "a"}
+	defaults := partition.TopicConfig{Name: "a", KeyHash: partition.XXHash64}
 	require.Equal(t, partition.Unsupported, replace(defaults, ""), "an earlier release would forget that the topic was compacted")
 
 	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{2: 6})
-	require.Equal(t, partition.InvalidTopic, replace(partition.TopicConfig{Name: "a", Replicas: 2}, ""))
-	require.Equal(t, partition.InvalidTopic, replace(partition.TopicConfig{Name: "a", MinISR: 4}, ""))
+	require.Equal(t, partition.InvalidTopic, replace(partition.TopicConfig{Name: "a", Replicas: 2, KeyHash: partition.XXHash64}, ""))
+	require.Equal(t, partition.InvalidTopic, replace(partition.TopicConfig{Name: "a", MinISR: 4, KeyHash: partition.XXHash64}, ""))
 	require.Equal(t, partition.OK, replace(defaults, "a=b\n"))
 	require.Equal(t, partition.OK, replace(defaults, "a=b\n"), "a retry")
 	require.Equal(t, partition.NotAttempted, replace(defaults, "c=d\n"), "the sender has missed a change")
@@ -32,6 +32,6 @@ func TestReplaceTopicConfigNeedsUpgradedBrokersAndCurrentConfig(t *testing.T) {
 
 	k.sendRequest(partition.AlterTopicRequest{Topic: before.ID, Config: partition.TopicConfig{RetentionBytes: 5}})
 	after, _ := k.table.Topic("a")
-	require.Equal(t, partition.TopicConfig{Name: "a", RetentionBytes: 5}.WithDefaults(3, false), after.Config)
+	require.Equal(t, partition.TopicConfig{Name: "a", RetentionBytes: 5, KeyHash: partition.XXHash64}.WithDefaults(3, false), after.Config)
 	require.Equal(t, "a=b\n", after.KafkaConfigs, "AlterTopic keeps the Kafka configs")
 }

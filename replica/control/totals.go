@@ -2,6 +2,7 @@ package control
 
 import (
 	"github.com/samsalog/samsa/internal/limits"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -9,20 +10,29 @@ import (
 type clusterTotals struct {
 	partitions int
 	load       limits.Load
+	xxhash     map[string]bool // the names of the topics with XXHash64, except for the internal ones
 }
 
 func (s *clusterTotals) add(t partition.Topic) {
 	s.partitions += len(t.Partitions)
 	s.load.Add(limits.LoadOf(t))
+	s.addKeyHash(t.Config)
+}
+
+func (s *clusterTotals) addKeyHash(c partition.TopicConfig) {
+	if c.KeyHash == partition.XXHash64 && !topics.IsInternal(c.Name) {
+		s.xxhash[c.Name] = true
+	}
 }
 
 // currentTotals returns the totals of the table.
 func (c *Controller) currentTotals() *clusterTotals {
 	if c.totals == nil {
 		all := c.table.Topics()
-		c.totals = &clusterTotals{load: limits.LoadOf(all...)}
+		c.totals = &clusterTotals{load: limits.LoadOf(all...), xxhash: make(map[string]bool)}
 		for _, t := range all {
 			c.totals.partitions += len(t.Partitions)
+			c.totals.addKeyHash(t.Config)
 		}
 	}
 	return c.totals

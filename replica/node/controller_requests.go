@@ -83,7 +83,11 @@ func serveControllerRequest[Q, A any, P interface {
 // not run the controller.
 func (d *controllerRunner) HandleCreateTopic(ctx context.Context, req partition.CreateTopicRequest, id partition.UUID) partition.CreateTopicResponse {
 	create := control.CreateTopicWithKafkaConfigs{CreateTopic: control.CreateTopic{Config: req.Config, Topic: id}, KafkaConfigs: req.KafkaConfigs}
-	resp := callLocalController(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, create)
+	var input any = create
+	if req.ChooseKeyHash {
+		input = control.CreateTopicChoosingKeyHash{CreateTopicWithKafkaConfigs: create}
+	}
+	resp := callLocalController(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, input)
 	resp.Existed = resp.Code == partition.OK && resp.Topic != id && req.Config.Name != control.OffsetsTopic // which has no creator
 	if resp.Code == partition.NotController {
 		resp.Controller = d.quorum.Status().Leader

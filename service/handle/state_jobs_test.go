@@ -59,7 +59,7 @@ func TestCanceledJobsLeaveNoTraceInState(t *testing.T) {
 				})
 				recs := []samsa.Record{keyed("a", "1"), keyed("a", "10"), keyed("a", "100"), keyed("a", "1000")}
 				for i := range recs {
-					if recs[i].Partition, _ = samsa.XXHash64.Partition(recs[i].Key, 2); forwarded {
+					if recs[i].Partition, _ = samsa.Murmur2.Partition(recs[i].Key, 2); forwarded {
 						recs[i].Partition ^= 1
 					}
 				}

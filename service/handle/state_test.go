@@ -192,7 +192,7 @@ func TestStateForwardsToHomeWithoutRecords(t *testing.T) {
 			p, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 			require.NoError(f, err)
 			rec := keyed("a", "1")
-			home, _ := samsa.XXHash64.Partition(rec.Key, 2)
+			home, _ := samsa.Murmur2.Partition(rec.Key, 2)
 			rec.Partition = 1 - home
 			_, err = p.Send(f.Context(), rec)
 			require.NoError(f, err)

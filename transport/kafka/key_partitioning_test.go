@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Kafka clients and Samsa producers put a key in the same partition if a Kafka client created the
-// topic. Otherwise they do not, and the listener warns once.
+// Kafka clients and Samsa producers put a key in the same partition if the topic has Murmur2.
+// Otherwise they do not, and the listener warns once.
 func TestKafkaAndSamsaPartitionKeysAlikeOrWarningIsLogged(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	var text bytes.Buffer
@@ -27,7 +27,7 @@ func TestKafkaAndSamsaPartitionKeysAlikeOrWarningIsLogged(t *testing.T) {
 	cl := newKafkaClient(t, l.Addr(), kgo.ClientID("shop"))
 	_, err := kadm.NewClient(cl).CreateTopic(ctx, 16, 1, nil, "theirs")
 	require.NoError(t, err)
-	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "ours", Partitions: 16}))
+	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "ours", Partitions: 16, KeyHash: samsa.XXHash64}))
 	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	same := map[string]int{}

@@ -97,7 +97,7 @@ func TestCopyOfNativeTopicGetsOnlyConfigsThatKafkaAccepts(t *testing.T) {
 
 func TestFixedConfigsAreSetOnlyAtCreation(t *testing.T) {
 	topic := threeBrokers.mustCreate(t, "samsa.key.hash=xxhash64", "samsa.durability=unsynced")
-	require.Equal(t, partition.TopicConfig{Name: "t", Durability: partition.Unsynced}.WithDefaults(3, false), topic.Config)
+	require.Equal(t, partition.TopicConfig{Name: "t", Durability: partition.Unsynced, KeyHash: partition.XXHash64}.WithDefaults(3, false), topic.Config)
 	same, err := threeBrokers.Replace(topic, opsOf("samsa.durability=unsynced", "samsa.key.hash"))
 	require.NoError(t, err)
 	require.Equal(t, topic, same)

@@ -65,7 +65,7 @@ func (sh *shop) newCustomer(inBacklog bool) string {
 	for {
 		sh.customers++
 		customer := fmt.Sprint("customer-", sh.customers)
-		p, _ := samsa.XXHash64.Partition([]byte(customer), orderPartitions)
+		p, _ := samsa.Murmur2.Partition([]byte(customer), orderPartitions)
 		if (p == backlogPartition) == inBacklog {
 			return customer
 		}

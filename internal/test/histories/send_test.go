@@ -273,7 +273,7 @@ func TestLeaderRejectsRecordsOutsideTheirKeysPartition(t *testing.T) {
 		var keys [2][][]byte // by partition
 		for i := range 20 {
 			key := fmt.Append(nil, i)
-			home, _ := partition.XXHash64.Partition(key, 2)
+			home, _ := partition.Murmur2.Partition(key, 2)
 			keys[home] = append(keys[home], key)
 		}
 		router := unexported.Router(s.client)

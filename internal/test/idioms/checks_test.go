@@ -91,7 +91,7 @@ func storedIf(topic string, isRight func(e entry, found int) bool) func(*run) er
 
 // checkOutput requires the partition of the record's key. The value of a handler's output is the ID.
 func (r *run) checkOutput(rec samsa.Record) error {
-	if home, _ := samsa.XXHash64.Partition(rec.Key, r.partitions); rec.Partition != home {
+	if home, _ := samsa.Murmur2.Partition(rec.Key, r.partitions); rec.Partition != home {
 		return fmt.Errorf("record %s is in %v instead of partition %d", rec.Key, partitionOf(rec), home)
 	}
 	if bytes.Equal(rec.Value, rec.Key) {

@@ -175,7 +175,7 @@ func TestChosenPartitionIsKeptWhileItIsOffline(t *testing.T) {
 	withPartialOutage(t, 1, func(ctx context.Context, t *testing.T, c *partialOutage) {
 		offline := c.unavailable[0]
 		key := []byte{0}
-		for p, _ := samsa.XXHash64.Partition(key, 6); p != offline; p, _ = samsa.XXHash64.Partition(key, 6) {
+		for p, _ := samsa.Murmur2.Partition(key, 6); p != offline; p, _ = samsa.Murmur2.Partition(key, 6) {
 			key[0]++
 		}
 		for partitioner, rec := range map[samsa.Partitioner]samsa.Record{

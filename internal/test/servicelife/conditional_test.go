@@ -10,7 +10,7 @@ import (
 // has used before, which restarts, cleanup and recreated topics must not make valid again.
 func (sim *simulation) appendConditionally() {
 	r := sim.newRecord(pick(sim, allTopics...), healthy)
-	p, _ := samsa.XXHash64.Partition([]byte(r.key), r.topic.Partitions)
+	p, _ := samsa.Murmur2.Partition([]byte(r.key), r.topic.Partitions)
 	_, end, err := sim.client.Topic(r.topic.Name).Partition(p).Bounds(sim.ctx)
 	sim.must(err)
 	sim.logEvent("send record %d if %s/%d ends at %d", r.id, end.Topic, p, end.Offset)

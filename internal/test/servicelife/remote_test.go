@@ -82,13 +82,13 @@ func (sim *simulation) rebalanceTotals() {
 	sim.sendPayments()
 }
 
-// sessionKeys returns keys of partition 0 that Kafka's hash places elsewhere. In the opposite case, a
+// sessionKeys returns keys of partition 0 that the other hash places elsewhere. In the opposite case, a
 // table would take a tombstone for the cleanup of a move, because a restored topic may have grown.
 func sessionKeys() (keys []string) {
 	for i := 0; len(keys) < 2; i++ {
 		key := fmt.Sprint("session-", i)
-		own, _ := samsa.XXHash64.Partition([]byte(key), sessionsTopic.Partitions)
-		other, _ := samsa.Murmur2.Partition([]byte(key), sessionsTopic.Partitions)
+		own, _ := samsa.Murmur2.Partition([]byte(key), sessionsTopic.Partitions)
+		other, _ := samsa.XXHash64.Partition([]byte(key), sessionsTopic.Partitions)
 		if own == 0 && other != own {
 			keys = append(keys, key)
 		}
@@ -96,7 +96,7 @@ func sessionKeys() (keys []string) {
 	return keys
 }
 
-// changeSessions writes values and tombstones. Some come from a producer that uses Kafka's key hash.
+// changeSessions writes values and tombstones. Some come from a producer that uses the other key hash.
 func (sim *simulation) changeSessions() {
 	sim.startRemote()
 	producer, err := sim.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})

@@ -33,7 +33,7 @@ func (sim *simulation) newRecord(name string, b handlerBehavior) *record {
 // its key's partition.
 func (m *model) markAcknowledged(r *record, at samsa.Record) {
 	r.markStored(at)
-	if want, _ := samsa.XXHash64.Partition([]byte(r.key), r.topic.Partitions); at.Partition != want {
+	if want, _ := samsa.Murmur2.Partition([]byte(r.key), r.topic.Partitions); at.Partition != want {
 		m.recordViolation("routing", "%v belongs in partition %d of %d", r, want, r.topic.Partitions)
 	}
 }

@@ -152,10 +152,10 @@ func (sim *simulation) resetAfterWaitingRecordExpired() {
 
 // otherKeyOfPartition returns a key that belongs in the same partition as the given one.
 func otherKeyOfPartition(of string, partitions int) string {
-	want, _ := samsa.XXHash64.Partition([]byte(of), partitions)
+	want, _ := samsa.Murmur2.Partition([]byte(of), partitions)
 	for i := 0; ; i++ {
 		key := fmt.Sprint(of, "-", i)
-		if p, _ := samsa.XXHash64.Partition([]byte(key), partitions); p == want {
+		if p, _ := samsa.Murmur2.Partition([]byte(key), partitions); p == want {
 			return key
 		}
 	}

@@ -50,7 +50,7 @@ var (
 func keyOf(e event) string {
 	for i := 0; ; i++ {
 		key := fmt.Sprint(i)
-		if p, _ := samsa.XXHash64.Partition([]byte(key), partitions); p == e.Partition {
+		if p, _ := samsa.Murmur2.Partition([]byte(key), partitions); p == e.Partition {
 			return key
 		}
 	}

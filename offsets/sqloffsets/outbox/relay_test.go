@@ -175,7 +175,7 @@ func TestRecordInWrongPartitionOfKeyHistoryHoldsBackOnlyItsKey(t *testing.T) {
 		require.NoError(f, err)
 		keyOf := make(map[samsa.PartitionID]string)
 		for key := 'a'; len(keyOf) < 2; key++ {
-			p, _ := samsa.XXHash64.Partition([]byte(string(key)), 2)
+			p, _ := samsa.Murmur2.Partition([]byte(string(key)), 2)
 			keyOf[p] = string(key)
 		}
 		misplaced, valid := "events "+keyOf[1]+" x", "events "+keyOf[0]+" a"

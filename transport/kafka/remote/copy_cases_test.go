@@ -344,7 +344,7 @@ func TestCopyRefusesWhatKafkaWouldLose(t *testing.T) {
 // testKafkaRefusals checks that Copy sees the settings of a Kafka topic, and that the remedies work.
 func testKafkaRefusals(t *testing.T, target copyTarget) {
 	ctx, from, to := t.Context(), openSamsaBroker(t, samsa.Config{}).Client(), target.dial(t)
-	require.NoError(t, from.CreateTopic(ctx, samsa.TopicConfig{Name: "old", Partitions: 2}))
+	require.NoError(t, from.CreateTopic(ctx, samsa.TopicConfig{Name: "old", Partitions: 2, KeyHash: samsa.XXHash64}))
 	old := keyedRecord("old", "a")
 	old.Time = time.Now().AddDate(0, 0, -30)
 	sendEach(t, from, keyedRecord("old", "b"), old)

@@ -52,9 +52,9 @@ func TestCheckTargetRefusesWhatWouldLoseRecords(t *testing.T) {
 		"timestamp too old to write":       {target: config{MaxTimestampAge: time.Hour}, rec: aged(time.Hour), want: "MaxTimestampAge"},
 		"timestamp too far ahead":          {rec: aged(-2 * time.Hour), want: "MaxTimestampAhead"},
 		"the same, without a limit":        {target: config{MaxTimestampAhead: -1}, rec: aged(-2 * time.Hour)},
-		"other key hash":                   {source: config{Partitions: 2}, target: config{KeyHash: samsa.Murmur2}, rec: fresh, want: "list the topic in Kafka.XXHash64"},
-		"other key hash, Samsa":            {source: config{Partitions: 2}, target: config{KeyHash: samsa.Murmur2}, samsa: true, rec: fresh, want: "source's KeyHash"},
-		"other key hash, without keys":     {source: config{Partitions: 2}, target: config{KeyHash: samsa.Murmur2}, rec: keyless},
+		"other key hash":                   {source: config{Partitions: 2, KeyHash: samsa.XXHash64}, target: config{KeyHash: samsa.Murmur2}, rec: fresh, want: "list the topic in Kafka.XXHash64"},
+		"other key hash, Samsa":            {source: config{Partitions: 2, KeyHash: samsa.XXHash64}, target: config{KeyHash: samsa.Murmur2}, samsa: true, rec: fresh, want: "source's KeyHash"},
+		"other key hash, without keys":     {source: config{Partitions: 2, KeyHash: samsa.XXHash64}, target: config{KeyHash: samsa.Murmur2}, rec: keyless},
 		"other key hash, single partition": {target: config{KeyHash: samsa.Murmur2}, rec: fresh},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -74,6 +74,9 @@ func (t *topicCopy) findTopics(ctx context.Context, mayCreate bool) (err error) 
 	switch want := len(t.source.Partitions); {
 	case errors.Is(err, partition.UnknownTopic) && mayCreate:
 		t.target.Config, t.mustCreate = initialConfig(t.source.Config), true
+		if !t.to.IsKafka() {
+			t.target.Config.KeyHash = t.source.Config.KeyHash
+		}
 	case errors.Is(err, partition.UnknownTopic):
 		return fmt.Errorf("target cluster: %w; create it with %d partitions", err, want)
 	case err != nil:

@@ -149,4 +149,9 @@ func TestProducerUsesXXHash64ForConfiguredTopicsAndMurmur2ForOthers(t *testing.T
 			require.Equal(t, want, sent.Partition)
 		}
 	}
+
+	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "moved", KeyHash: samsa.XXHash64}))
+	err = client.CreateTopic(ctx, samsa.TopicConfig{Name: "unlisted", KeyHash: samsa.XXHash64})
+	require.ErrorIs(t, err, samsa.ErrInvalidTopic)
+	require.ErrorContains(t, err, "list the topic in Kafka.XXHash64")
 }

@@ -54,8 +54,11 @@ func (l *clusterConn) createTopic(ctx context.Context, r partition.CreateTopicRe
 	if err := cfg.Validate(); err != nil {
 		return invalidTopicResponse(err), nil
 	}
-	if cfg.KeyHash == partition.Murmur2 && slices.Contains(l.metadata.xxhash64Topics, cfg.Name) {
-		return invalidTopicResponse(&partition.Error{Code: partition.InvalidTopic, Text: "KeyHash is murmur2, and Kafka.XXHash64 names the topic"}), nil
+	switch listed := slices.Contains(l.metadata.xxhash64Topics, cfg.Name); {
+	case cfg.KeyHash == partition.Murmur2 && listed:
+		return invalidTopicResponse(errors.New("KeyHash is murmur2, and Kafka.XXHash64 names the topic")), nil
+	case cfg.KeyHash == partition.XXHash64 && !listed:
+		return invalidTopicResponse(errors.New("KeyHash is xxhash64, which Kafka cannot store; list the topic in Kafka.XXHash64")), nil
 	}
 	if cfg.Replicas > len(image.Brokers) {
 		l.metadata.markStale() // more brokers may have joined by the time the client retries

@@ -37,7 +37,7 @@ func examplePoints() (full, next *Point) {
 					},
 				}},
 			},
-			{ID: prices, Config: partition.TopicConfig{Name: "prices", Compact: true}.WithDefaults(3, false), Partitions: make([]Partition, 1)},
+			{ID: prices, Config: partition.TopicConfig{Name: "prices", Compact: true, KeyHash: partition.XXHash64}.WithDefaults(3, false), Partitions: make([]Partition, 1)},
 		},
 		Commits: []Commit{
 			{Group: "billing", ID: partition.ID{Topic: orders}, Offset: FromStart},
