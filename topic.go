@@ -348,10 +348,14 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 }
 
 // AddPartitions raises the number of partitions of a topic to total. Existing records stay where
-// they are, but a key may map to a different partition from then on. If total is lower than the
-// current number, or the topic has KeyHistory, the error matches [ErrInvalidTopic]. Like
-// [Client.CreateTopic], AddPartitions waits for enough brokers to host the replicas, and for the
-// leaders. Producers use the new partitions within a second.
+// they are, but a key may map to a different partition from then on. Like [Client.CreateTopic],
+// AddPartitions waits for enough brokers to host the replicas, and for the leaders. Producers use the
+// new partitions within a second.
+//
+// The error matches [ErrInvalidTopic] if total is lower than the current number, if the topic has
+// KeyHistory, or if it is compacted and has ever had a record. A key that moved would leave its value
+// in the old partition, where no tombstone deletes it. A handler's state and wait topics can grow,
+// because their keys do not move.
 func (c *Client) AddPartitions(ctx context.Context, topic string, total int) error {
 	if err := c.Topic(topic).awaitRecovery(ctx); err != nil {
 		return err

@@ -69,7 +69,8 @@ type TopicConfig struct {
 	Name string
 
 	// Partitions is the number of partitions, at most 10,000. Records are ordered only within a
-	// partition. Client.AddPartitions increases the number later; it cannot be reduced.
+	// partition. Client.AddPartitions increases the number later, unless the topic has KeyHistory, or
+	// is compacted and has records. It cannot be reduced.
 	//
 	// Zero means 1.
 	Partitions int

@@ -10,6 +10,7 @@ const (
 	remedyAddPartitions = "add partitions with Client.AddPartitions"
 	remedyCannotShrink  = "partitions cannot be taken away"
 	remedyFixedByKeys   = "a topic with KeyHistory cannot get more partitions"
+	remedyAddUnused     = "add partitions with Client.AddPartitions before the compacted topic's first record, or else use a new topic"
 	remedyCannotLower   = "it can be raised, but not lowered"
 	remedyImmutable     = "it cannot be changed"
 )

@@ -199,6 +199,9 @@ func (s setting[T]) diff(have, want *TopicConfig) (configDiff, bool) {
 	if d.remedy == remedyAddPartitions && have.KeyHistory {
 		d.remedy = remedyFixedByKeys
 	}
+	if d.remedy == remedyAddPartitions && have.Compact {
+		d.remedy = remedyAddUnused
+	}
 	return d, true
 }
 

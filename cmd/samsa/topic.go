@@ -326,7 +326,7 @@ const movedKeysWarning = "more partitions move keys but not their records, so a 
 
 func alterTopic(f *flagSet) func(*invocation) error {
 	var cfg samsa.TopicConfig
-	total := f.Int("partitions", 0, "`number` of partitions from now on, and not fewer than before; a key may go to another partition then")
+	total := f.Int("partitions", 0, "`number` of partitions from now on, and not fewer than before; a key may go to another partition then, so a compacted topic must have no records")
 	f.IntVar(&cfg.MinISR, "min-isr", 0, "`number` of replicas that must have a record before it is acknowledged")
 	f.DurationVar(&cfg.Retention, "retention", 0, "`time` for which records are kept, such as 48h or 7d; -1 means for ever")
 	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB; -1 means no limit")
@@ -365,6 +365,9 @@ func alterTopic(f *flagSet) func(*invocation) error {
 		if cfg.KeyHistory && grows {
 			return cli.UsageError("-key-history fixes the number of partitions; add them first, with a separate command")
 		}
+		if err := c.checkGrowth(t.Name(), cfg, *total); err != nil {
+			return err
+		}
 		warning := ""
 		if grows {
 			warning = movedKeysWarning
@@ -389,6 +392,15 @@ func alterTopic(f *flagSet) func(*invocation) error {
 		c.PrintInfo("topic %s is changed", t.Name())
 		return nil
 	}
+}
+
+// checkGrowth fails before "topic alter" makes any change, if the topic could not get total partitions
+// afterwards.
+func (c *invocation) checkGrowth(name string, change samsa.TopicConfig, total int) error {
+	router := unexported.Router(c.client)
+	t, _ := router.View.Topic(name)
+	t.Config.Compact = t.Config.Compact || change.Compact || change.CompactAndDelete
+	return router.CheckGrowth(c.ctx, t, total)
 }
 
 // keepOctalPartitionCount lets a script repeat the -partitions 010 for which an earlier release has created 8.

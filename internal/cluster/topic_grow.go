@@ -6,32 +6,71 @@ import (
 
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
-// AddPartitions raises the number of partitions of a topic to total, and waits for their leaders.
+// AddPartitions is [Router.Grow] for applications. It refuses what [Router.CheckGrowth] refuses.
 func (r *Router) AddPartitions(ctx context.Context, topic string, total int) error {
-	return r.addPartitions(ctx, topic, total, r.WarnRepartitioned)
-}
-
-// GrowUnused is [Router.AddPartitions] for a topic without records, in which no key can move.
-func (r *Router) GrowUnused(ctx context.Context, topic string, total int) error {
-	return r.addPartitions(ctx, topic, total, func(partition.TopicConfig, int) {})
-}
-
-func (r *Router) addPartitions(ctx context.Context, topic string, total int, onAdded func(before partition.TopicConfig, total int)) error {
-	op := fmt.Sprintf("add partitions to topic %.300q", topic)
+	op := addPartitionsOp(topic)
 	found, err := r.FindUserTopicFor(ctx, op, topic, acl.Alter)
 	if err != nil {
 		return err
 	}
+	if err := r.CheckGrowth(ctx, found, total); err != nil {
+		return err
+	}
+	return r.grow(ctx, found, total)
+}
+
+// CheckGrowth returns an error if more partitions would separate the keys of a compacted topic from
+// their values. Compaction works per partition, so a later tombstone would not delete them.
+//
+// A state and a wait topic may grow, because their handlers keep each key in its partition.
+func (r *Router) CheckGrowth(ctx context.Context, t partition.Topic, total int) error {
+	name := t.Config.Name
+	if !t.Config.Compact || total <= len(t.Partitions) {
+		return nil
+	}
+	_, role := topics.ParseName(name)
+	_, isState := r.View.Topic(topics.StateOwnerTopic(name))
+	if isState || role == topics.Wait {
+		return nil
+	}
+	unused, err := r.IsUnused(ctx, t)
+	if err == nil && !unused {
+		err = fmt.Errorf("%w: it is compacted and has records, so keys would move away from their values, "+
+			"and deleted ones would come back; copy the records to a new topic with more partitions", partition.InvalidTopic)
+	}
+	return WrapError(addPartitionsOp(name), err)
+}
+
+// Grow raises the number of partitions of any topic to total, and waits for their leaders.
+func (r *Router) Grow(ctx context.Context, topic string, total int) error {
+	found, err := r.FindUserTopicFor(ctx, addPartitionsOp(topic), topic, acl.Alter)
+	if err != nil {
+		return err
+	}
+	return r.grow(ctx, found, total)
+}
+
+// GrowUnused is [Router.Grow] for a topic without records, in which no key can move.
+func (r *Router) GrowUnused(ctx context.Context, topic string, total int) error {
+	return r.Grow(ctx, topic, total)
+}
+
+func (r *Router) grow(ctx context.Context, t partition.Topic, total int) error {
+	op := addPartitionsOp(t.Config.Name)
 	resp, err := SendAdminRequest(ctx, r, op, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {
-		return partition.AddPartitionsRequest{Seen: seen, Topic: found.ID, Total: total}
+		return partition.AddPartitionsRequest{Seen: seen, Topic: t.ID, Total: total}
 	}, partition.InvalidReplicas)
 	if err != nil {
 		return err
 	}
-	onAdded(found.Config, total)
-	return WrapError(op+": wait for leaders", r.AwaitLeaders(ctx, found.ID, resp.Offset))
+	return WrapError(op+": wait for leaders", r.AwaitLeaders(ctx, t.ID, resp.Offset))
+}
+
+func addPartitionsOp(topic string) string {
+	return fmt.Sprintf("add partitions to topic %.300q", topic)
 }

@@ -87,8 +87,13 @@ func (c *conn) addPartitions(ctx context.Context, topic *kmsg.CreatePartitionsRe
 	if validateOnly {
 		return 0, nil
 	}
-	if code, text := adminError(c.listener.cfg.Client.AddPartitions(ctx, topic.Topic, int(topic.Count))); code != 0 || assignment == nil {
+	// Unlike Samsa's API, Kafka also adds partitions to a compacted topic that has records.
+	if code, text := adminError(c.listener.router.Grow(ctx, topic.Topic, int(topic.Count))); code != 0 {
 		return code, text
+	}
+	c.listener.router.WarnRepartitioned(t.Config, int(topic.Count))
+	if assignment == nil {
+		return 0, nil
 	}
 	return c.listener.applyReplicaAssignment(ctx, topic.Topic, oldCount, assignment)
 }

@@ -242,3 +242,8 @@ func (w *watchedTable) requireOneStep(want map[string]int) {
 	require.Equal(w.f, want, w.content())
 	w.requireContent(want)
 }
+
+// grow adds partitions as Kafka's tools do, although the topic has records.
+func (f *fixture) grow(total int) {
+	require.NoError(f, unexported.Router(f.admin()).Grow(f.ctx, prices.Name, total))
+}

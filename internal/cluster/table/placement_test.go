@@ -46,8 +46,8 @@ func TestTombstoneOfTheOtherHashDeletesItsKeyInAGrownTopic(t *testing.T) {
 		require.NoError(t, f.admin().AddPartitions(f.ctx, prices.Name, 8))
 		want, _ := f.putKeys(1)
 		for key := range want {
-			former, _ := samsa.XXHash64.Partition([]byte(key), 3)
-			if other, _ := samsa.Murmur2.Partition([]byte(key), 8); other != former {
+			former, _ := samsa.Murmur2.Partition([]byte(key), 3)
+			if other, _ := samsa.XXHash64.Partition([]byte(key), 8); other != former {
 				f.deleteFromPartition(key, other)
 				delete(want, key)
 			}
@@ -64,14 +64,14 @@ func TestCleanupTombstoneNeverDeletesTheMovedValue(t *testing.T) {
 			time.Sleep(time.Minute)
 			require.Less(f, len(f.storedRecords()), before)
 		},
-		"more partitions": func(f *fixture) { require.NoError(f, f.admin().AddPartitions(f.ctx, prices.Name, 5)) },
+		"more partitions": func(f *fixture) { f.grow(5) },
 		"restore":         (*fixture).restoreFromBackup,
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, samsa.TopicConfig{Name: prices.Name, Compact: true, Partitions: 2, MaxCompactionLag: 2 * time.Second}, func(f *fixture) {
 				table := f.openTable()
 				_, before := f.putKeys(1)
-				require.NoError(f, f.admin().AddPartitions(f.ctx, prices.Name, 3))
+				f.grow(3)
 				want, after := f.putKeys(2)
 				for key, old := range before {
 					if old != after[key] {
@@ -81,7 +81,7 @@ func TestCleanupTombstoneNeverDeletesTheMovedValue(t *testing.T) {
 				table.requireContent(want)
 				event(f)
 				for key, old := range before { // a tombstone in the key's current partition is a deletion
-					if home, _ := samsa.XXHash64.Partition([]byte(key), len(unexported.KnownPartitions(f.admin(), prices.Name))); home == old {
+					if home, _ := samsa.Murmur2.Partition([]byte(key), len(unexported.KnownPartitions(f.admin(), prices.Name))); home == old {
 						f.put(key, 2)
 					}
 				}
@@ -97,7 +97,7 @@ func TestTableWarnsOnceOfTombstonesOfAnotherHash(t *testing.T) {
 		content, _ := f.putKeys(1)
 		f.restoreFromBackup() // loses the history, so partition 0 may have held every key
 		for key := range content {
-			other, _ := samsa.Murmur2.Partition([]byte(key), 2)
+			other, _ := samsa.XXHash64.Partition([]byte(key), 2)
 			f.deleteFromPartition(key, other)
 		}
 		var logged strings.Builder

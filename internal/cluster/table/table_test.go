@@ -179,13 +179,13 @@ func TestKeysThatMoveToAddedPartitions(t *testing.T) {
 	withFixture(t, samsa.TopicConfig{Name: prices.Name, Compact: true}, func(f *fixture) {
 		var moved []string
 		for i := 0; len(moved) < 3; i++ {
-			if p, _ := samsa.XXHash64.Partition(fmt.Append(nil, i), 2); p == 1 {
+			if p, _ := samsa.Murmur2.Partition(fmt.Append(nil, i), 2); p == 1 {
 				moved = append(moved, fmt.Sprint(i))
 				f.put(fmt.Sprint(i), 1)
 			}
 		}
 		table := f.openTable()
-		require.NoError(t, f.admin().AddPartitions(f.ctx, prices.Name, 2))
+		f.grow(2)
 		f.put(moved[0], 2) // in the same millisecond as the old value
 		f.send(moved[1], nil)
 		want := map[string]int{moved[0]: 2, moved[2]: 1}

@@ -238,7 +238,5 @@ func TestSuspiciousTopicSettingsAreLogged(t *testing.T) {
 		require.Regexp(t, `no effect.*topic=state setting=RetentionBytes`, logged.String())
 		require.NoError(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: "plain", RetentionBytes: 1000}))
 		require.Regexp(t, `smaller than a segment.*topic=plain`, logged.String())
-		require.NoError(t, client.AddPartitions(ctx, "state", 2))
-		require.Regexp(t, `partitions added to a compacted topic.*topic=state`, logged.String())
 	})
 }

@@ -29,7 +29,7 @@ func Adopt(ctx context.Context, client *samsa.Client, state, input string) error
 	}
 	err = client.AlterTopic(ctx, samsa.TopicConfig{Name: state, Compact: true})
 	if n := len(source.Partitions); err == nil && n > len(t.Partitions) {
-		_ = router.GrowUnused(ctx, state, n) // if it fails, the claim calls Grow, and reports the error
+		_ = router.Grow(ctx, state, n) // if it fails, the claim calls Grow, and reports the error
 	}
 	return err
 }
