@@ -376,31 +376,7 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 	if err := c.Topic(cfg.Name).awaitRecovery(ctx); err != nil {
 		return err
 	}
-	op := fmt.Sprintf("alter topic %.300q", cfg.Name)
-	found, err := c.router.FindUserTopicFor(ctx, op, cfg.Name, acl.AlterConfigs)
-	if err != nil {
-		return err
-	}
-	if _, err := found.Config.With(TopicConfig{KeyHash: cfg.KeyHash}); err != nil {
-		return cluster.WrapError(op, err)
-	}
-	if err := c.router.CheckKeyHistoryChange(ctx, found, cfg); err != nil {
-		return cluster.WrapError(op, err)
-	}
-	method := protocol.AlterTopic
-	switch cfg.Level() {
-	case partition.LevelOfCleanupSettings:
-		method = protocol.AlterTopicExtended
-	case partition.LevelOfKafkaConfigs, partition.LevelOfKeyHistory:
-		method = protocol.AlterTopicComplete
-	}
-	_, err = cluster.SendAdminRequest(ctx, c.router, op, method, func(seen log.Offset) partition.AlterTopicRequest {
-		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}
-	})
-	if err == nil {
-		c.router.WarnSuspiciousSettings(cfg)
-	}
-	return err
+	return c.router.AlterTopic(ctx, cfg)
 }
 
 // Reassign moves a partition to the given brokers, listed in order of leader preference. It returns

@@ -61,5 +61,5 @@ func (k *call) ensureDeclared(topic any) {
 		}
 		return k.cluster.goroutines().checkAppsStarted(k.cluster.origin, k.begun)
 	})
-	k.must(k.client.EnsureTopic(k.ctx, routerOf(k.client).FitReplication(settings)))
+	k.must(routerOf(k.client).CreateIfAbsent(k.ctx, routerOf(k.client).FitReplication(settings)))
 }

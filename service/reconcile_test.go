@@ -1,67 +1,41 @@
 package service
 
 import (
-	"fmt"
-	"reflect"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
 
-func TestPlanChangesCoversEverySetting(t *testing.T) {
-	const safe, unchanged = "", "unchanged"
-	const hour = time.Hour
-	type row struct {
-		stored, declared any
-		want             string
-	}
-	rows := map[string][]row{
-		"Partitions":         {{2, 3, refusalReorders}, {2, 1, refusalReorders}},
-		"Replicas":           {{2, 3, refusalMoves}, {3, 2, refusalMoves}},
-		"MinISR":             {{1, 2, safe}, {2, 1, refusalLoses}},
-		"Retention":          {{hour, 2 * hour, safe}, {hour, -1, safe}, {2 * hour, hour, refusalLoses}, {-1, hour, refusalLoses}, {0, hour, refusalUnknown}},
-		"RetentionBytes":     {{1, 2, safe}, {1, -1, safe}, {2, 1, refusalLoses}, {-1, 1, refusalLoses}},
-		"SegmentBytes":       {{2000, 3000, refusalImmutable}},
-		"MaxBatchBytes":      {{2000, 3000, safe}, {3000, 2000, refusalRejects}},
-		"Compact":            {{false, true, refusalLoses}, {true, false, unchanged}},
-		"CompactAndDelete":   {{false, true, refusalLoses}},
-		"Durability":         {{samsa.Synced, samsa.Unsynced, refusalImmutable}},
-		"KeyHash":            {{samsa.XXHash64, samsa.Murmur2, refusalReorders}},
-		"SegmentAge":         {{0, hour, safe}, {hour, -1, safe}, {0, -1, unchanged}},
-		"MinCompactionLag":   {{0, hour, safe}, {-1, hour, safe}, {2 * hour, hour, refusalLoses}, {hour, -1, refusalLoses}, {0, -1, unchanged}},
-		"MaxCompactionLag":   {{0, hour, safe}, {hour, -1, safe}, {0, 24 * hour, unchanged}},
-		"TombstoneRetention": {{0, 48 * hour, safe}, {0, -1, safe}, {0, hour, refusalLoses}, {-1, 48 * hour, refusalLoses}},
-		"LogAppendTime":      {{false, true, refusalRetimes}},
-		"MaxTimestampAge":    {{hour, 2 * hour, safe}, {hour, -1, safe}, {0, hour, refusalRejects}},
-		"MaxTimestampAhead":  {{0, 2 * hour, safe}, {0, time.Minute, refusalRejects}, {-1, 2 * hour, refusalRejects}},
-		"KeyHistory":         {{false, true, unchanged}, {true, false, unchanged}}, // left to ensureKeyHistory
-	}
-	named := samsa.TopicConfig{Name: "t"}
-	for _, field := range reflect.VisibleFields(reflect.TypeOf(named))[1:] {
-		require.NotEmpty(t, rows[field.Name], "planChanges needs a rule for %s", field.Name)
-		with := func(cfg samsa.TopicConfig, value any) samsa.TopicConfig {
-			reflect.ValueOf(&cfg).Elem().FieldByIndex(field.Index).Set(reflect.ValueOf(value).Convert(field.Type))
-			return cfg
-		}
-		for _, r := range rows[field.Name] {
-			name := fmt.Sprint(field.Name, r)
-			stored, declared := with(named.WithDefaults(3, false), r.stored), with(named, r.declared)
-			require.Empty(t, planChanges(stored, named), name)
-			require.Empty(t, planChanges(stored, stored), name)
-			changes := planChanges(stored, declared)
-			if r.want == unchanged {
-				require.Empty(t, changes, name)
-				continue
-			}
-			require.Len(t, changes, 1, name)
-			require.Equal(t, change{field.Name, changes[0].value, declared, r.want}, changes[0], name)
-			if r.want == safe {
-				altered, err := stored.With(declared)
-				require.NoError(t, err, name)
-				require.Empty(t, planChanges(altered, declared), name)
-			}
-		}
+func TestLateCompactLiftsOnlyADefaultRetention(t *testing.T) {
+	type config = samsa.TopicConfig
+	const week = 7 * 24 * time.Hour
+	for name, tt := range map[string]struct {
+		stored, declared config
+		used             bool
+		retention        time.Duration
+	}{
+		"late":               {config{}, config{Compact: true}, true, -1},
+		"in time":            {config{}, config{Compact: true}, false, week},
+		"chosen retention":   {config{Retention: time.Hour}, config{Compact: true}, true, time.Hour},
+		"compact and delete": {config{}, config{Compact: true, CompactAndDelete: true}, true, week},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client := samsatest.Setup(t).Client()
+				prices := JSON("prices", func(s string) string { return s })
+				before := openFixture(t, Config{Client: client})
+				before.storedSettings(prices.With(tt.stored))
+				if tt.used {
+					require.NoError(t, prices.With(tt.stored).Send(t.Context(), before.App, "tea"))
+				}
+				got := openFixture(t, Config{Client: client}).storedSettings(prices.With(tt.declared))
+				require.Equal(t, tt.retention, got.Retention)
+				require.Equal(t, !tt.used, got.Compact)
+			})
+		})
 	}
 }

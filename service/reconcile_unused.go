@@ -50,9 +50,8 @@ func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared
 	router := unexported.Router(a.client)
 	_, role := topics.Classify(stored.Config, func(name string) bool { _, exists := router.View.Topic(name); return exists })
 	needsUnused := func(c change) bool { return c.refusal != "" && c.isSafeWhileUnused(stored.Config, role) }
-	changes := planChanges(stored.Config, declared)
-	if !slices.ContainsFunc(changes, needsUnused) {
-		return stored, changes
+	if changes := planChanges(stored.Config, declared); !slices.ContainsFunc(changes, needsUnused) {
+		return stored, planChanges(stored.Config, topics.WithoutCompaction(stored.Config, declared))
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, alterTimeout)
@@ -73,7 +72,10 @@ func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared
 		}
 		stored = current
 	}
-	changes = planChanges(stored.Config, declared)
+	if err != nil || !unused {
+		declared = topics.WithoutCompaction(stored.Config, declared)
+	}
+	changes := planChanges(stored.Config, declared)
 	for i := range changes {
 		switch c := &changes[i]; {
 		case !needsUnused(*c):

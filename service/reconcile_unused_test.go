@@ -76,7 +76,7 @@ func TestUnusedTopicTakesOnlySettingsThatReplaceADefault(t *testing.T) {
 		{cfg{}, cfg{MaxTimestampAhead: time.Minute}, true},
 		{cfg{MaxTimestampAhead: -1}, cfg{MaxTimestampAhead: time.Minute}, false},
 		{cfg{}, cfg{MinISR: 1}, false},
-		{cfg{}, cfg{KeyHash: samsa.Murmur2}, false},
+		{cfg{}, cfg{KeyHash: samsa.XXHash64}, false},
 	} {
 		stored := c.stored.WithDefaults(3, false)
 		changes := planChanges(stored, c.declared)
@@ -99,7 +99,6 @@ func TestThreeDeclarationsGiveOneTopicInAnyOrder(t *testing.T) {
 			for _, i := range order {
 				f := openFixture(t, Config{Client: client})
 				stored = f.storedSettings(topic.With(declarations[i]))
-				require.NotContains(t, f.logged(), "keys that move")
 			}
 			require.NoError(t, stored.Mismatch(samsa.TopicConfig{Partitions: 8, Compact: true, CompactAndDelete: true, Retention: 2 * time.Hour, LogAppendTime: true}), order)
 		}

@@ -94,7 +94,7 @@ func TestTopicThatAwaitsItsRestoreIsNotUnused(t *testing.T) {
 		require.NoError(t, inbox.With(samsa.TopicConfig{Compact: true}).Create(ctx, f.App))
 		stored, _ := router.View.Topic("inbox")
 		require.False(t, stored.Config.Compact)
-		require.Contains(t, f.logged(), refusalLoses)
+		require.Contains(t, f.logged(), "the change could lose records")
 	})
 }
 

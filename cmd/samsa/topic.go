@@ -303,7 +303,7 @@ func createTopic(f *flagSet) func(*invocation) error {
 		c.keepOctalPartitionCount(f, &cfg.Partitions)
 		create := c.client.CreateTopic
 		if *ifNotExists {
-			create = c.client.EnsureTopic
+			create = unexported.Router(c.client).CreateIfAbsent
 		}
 		err := c.wrapChangeError(create(c.ctx, cfg))
 		exists := err == nil || errors.Is(err, samsa.ErrTopicExists)

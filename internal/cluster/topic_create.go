@@ -132,38 +132,6 @@ func (r *Router) CreateUserTopicFrom(ctx context.Context, req partition.CreateTo
 	return r.createTopic(ctx, req, true)
 }
 
-// EnsureTopic is like [Router.CreateUserTopic], but accepts an existing topic with any
-// configuration, and sends no create request for it.
-func (r *Router) EnsureTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	for {
-		t, exists, err := r.lookUpBeforeCreate(ctx, cfg.Name)
-		switch {
-		case err != nil:
-			return err
-		case exists:
-			if differs := r.View.Mismatch(t, cfg); differs != nil {
-				r.Logger.Warn("existing topic keeps its configuration", "topic", cfg.Name, "difference", differs,
-					"remedy", "pass the topic's settings, or change them with Client.AlterTopic")
-			}
-			if err = WrapError(fmt.Sprintf("create topic %q", cfg.Name), r.awaitRestored(ctx, cfg.Name)); err == nil {
-				err = r.awaitLeadersServing(ctx, cfg.Name)
-			}
-		default:
-			err = r.CreateTopic(ctx, cfg)
-		}
-		if errors.Is(err, partition.TopicExists) && r.visibility().everEnforced {
-			if _, err := r.Find(ctx, cfg.Name); errors.Is(err, partition.Denied) {
-				return nil // it exists, and no lookup will ever show it
-			}
-		}
-		// Another client may have created or deleted the topic since the lookup.
-		if !errors.Is(err, partition.TopicExists) && !errors.Is(err, partition.TopicDeleted) {
-			return err
-		}
-		_ = r.Pause(ctx, nil) // if ctx is done, the next lookup reports that
-	}
-}
-
 // lookUpBeforeCreate validates the name of a topic to be created, syncs with the controller, and
 // returns the topic if it exists.
 func (r *Router) lookUpBeforeCreate(ctx context.Context, name string) (t partition.Topic, ok bool, err error) {

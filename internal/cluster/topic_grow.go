@@ -48,7 +48,11 @@ func (r *Router) CheckGrowth(ctx context.Context, t partition.Topic, total int) 
 
 // Grow raises the number of partitions of any topic to total, and waits for their leaders.
 func (r *Router) Grow(ctx context.Context, topic string, total int) error {
-	found, err := r.FindUserTopicFor(ctx, addPartitionsOp(topic), topic, acl.Alter)
+	op := addPartitionsOp(topic)
+	if err := r.AwaitRestored(ctx, topic); err != nil {
+		return WrapError(op, err)
+	}
+	found, err := r.FindUserTopicFor(ctx, op, topic, acl.Alter)
 	if err != nil {
 		return err
 	}

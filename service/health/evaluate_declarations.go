@@ -18,9 +18,13 @@ func (s *snapshot) evaluateDeclarations() {
 		}
 		if (d.Settings.Compact || d.Settings.CompactAndDelete) && !stored.Compact && !notCompacted[name] {
 			notCompacted[name] = true
+			consequence := "retention can delete the only value of a key"
+			if stored.Retention == -1 && stored.RetentionBytes == -1 {
+				consequence = "it keeps the older values of each key forever"
+			}
 			s.add(Problem{
 				Kind: NotCompacted, Topic: name,
-				Message: fmt.Sprintf("Topic %s is declared as compacted, but is not, so retention can delete the only value of a key.", name),
+				Message: fmt.Sprintf("Topic %s is declared as compacted, but is not, so %s.", name, consequence),
 				Remedy: fmt.Sprintf("If all its senders set keys, and no reader needs a key's older values, run `samsa topic alter %s -compact`. "+
 					"Otherwise remove Compact from the declaration.", shellWord(name)),
 			})

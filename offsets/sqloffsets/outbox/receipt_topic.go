@@ -84,7 +84,7 @@ func (r *relay) createReceiptTopicIfNeeded(ctx context.Context, pending []row) (
 		targets = []string{"**"} // the outbox may write to any topic
 	}
 	cfg := samsa.TopicConfig{Name: r.receiptTopic(), Compact: true}
-	return r.cfg.Client.EnsureTopic(ctx, r.router().FollowSources(cfg, r.router().ReplicationSources(targets...)))
+	return r.router().CreateIfAbsent(ctx, r.router().FollowSources(cfg, r.router().ReplicationSources(targets...)))
 }
 
 // existingTopics returns the distinct topics of rows that are in the client's cached metadata.

@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// AlterTopic applies the non-zero fields of cfg to the topic cfg.Name.
+func (r *Router) AlterTopic(ctx context.Context, cfg partition.TopicConfig) error {
+	op := fmt.Sprintf("alter topic %.300q", cfg.Name)
+	found, err := r.FindUserTopicFor(ctx, op, cfg.Name, acl.AlterConfigs)
+	if err != nil {
+		return err
+	}
+	if _, err := found.Config.With(partition.TopicConfig{KeyHash: cfg.KeyHash}); err != nil {
+		return WrapError(op, err)
+	}
+	if err := r.CheckKeyHistoryChange(ctx, found, cfg); err != nil {
+		return WrapError(op, err)
+	}
+	method := protocol.AlterTopic
+	switch cfg.Level() {
+	case partition.LevelOfCleanupSettings:
+		method = protocol.AlterTopicExtended
+	case partition.LevelOfKafkaConfigs, partition.LevelOfKeyHistory:
+		method = protocol.AlterTopicComplete
+	}
+	_, err = SendAdminRequest(ctx, r, op, method, func(seen log.Offset) partition.AlterTopicRequest {
+		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}
+	})
+	if err == nil {
+		r.WarnSuspiciousSettings(cfg)
+	}
+	return err
+}
