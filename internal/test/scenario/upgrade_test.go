@@ -182,7 +182,7 @@ func requireTopicWithKafkaConfigs(ctx context.Context, t *testing.T, client *sam
 	t.Helper()
 	topic, err := unexported.Router(client).Find(ctx, "audit")
 	require.NoError(t, err)
-	want := samsa.TopicConfig{Name: "audit", LogAppendTime: true, MaxTimestampAge: time.Hour, MaxTimestampAhead: -1}
+	want := samsa.TopicConfig{Name: "audit", KeyHash: samsa.XXHash64, LogAppendTime: true, MaxTimestampAge: time.Hour, MaxTimestampAhead: -1}
 	require.Equal(t, want.WithDefaults(1, false), topic.Config)
 	require.Equal(t, "compression.type=lz4\n", topic.KafkaConfigs)
 	require.True(t, topic.FormerlyCompacted)
