@@ -14,7 +14,7 @@ func TestFlagsAcceptUnitsAndAnyOrder(t *testing.T) {
 	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
 	s := &cliRunner{t: t, addr: addr}
 	s.mustRun("-retention 1w --timeout=1d topic -retention-bytes 1GB create a -max-batch-bytes 2MiB")
-	require.Contains(t, s.mustRun("topic show a"), "-retention 168h0m0s -retention-bytes 1000000000 -max-batch-bytes 2097152\n")
+	require.Contains(t, s.mustRun("topic show a"), "-retention 168h0m0s -retention-bytes 1000000000 -max-batch-bytes 2097152 -key-hash murmur2\n")
 	s.mustRun("-yes -retention -1 topic alter a -retention-bytes -1")
 	require.Contains(t, s.mustRun("topic show a"), "-retention -1ns -max-batch-bytes")
 	s.stdin = `{"Value":"early","Time":"2020-01-31 07:00"}` + "\n" + `{"Value":"late","Time":"2020-01-31 09:00"}`

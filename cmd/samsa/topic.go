@@ -203,6 +203,7 @@ func defineFixedSettingFlags(f *flagSet, cfg *samsa.TopicConfig) {
 	defineEnumFlag(f, &cfg.Durability, "durability", "`level` of storage that an acknowledgement guarantees, fixed at creation", samsa.Synced, samsa.Replicated, samsa.Unsynced)
 	defineEnumFlag(f, &cfg.KeyHash, "key-hash",
 		"`function` that maps keys to partitions, fixed at creation; by default murmur2, unless one of your topics has xxhash64", samsa.Murmur2, samsa.XXHash64)
+	f.Lookup("key-hash").DefValue = "" // the usage describes it
 }
 
 // checkFixedSettings returns an error if the command line asks for a value that the topic does not have and

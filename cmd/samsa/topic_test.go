@@ -32,7 +32,7 @@ func TestTopicsAreCreatedShownAndDeleted(t *testing.T) {
 	s.requireExit(2, "records out of order; change topic orders to -partitions 3 -retention 1h0m0s? Add -yes", "topic alter orders -retention 1h -partitions 3")
 	require.Equal(t, "topic orders is changed\n", s.mustRun("topic alter orders -yes -partitions 3 -retention 1h -retention-bytes 5000000 -max-batch-bytes 2000000"))
 	require.Equal(t, "topic orders is changed\n", s.mustRun("topic alter orders -yes -partitions 4"))
-	require.Contains(t, s.mustRun("topic show orders"), "samsa topic create orders -partitions 4 -replicas 1 -min-isr 1 -retention 1h0m0s -retention-bytes 5000000 -max-batch-bytes 2000000\n")
+	require.Contains(t, s.mustRun("topic show orders"), "samsa topic create orders -partitions 4 -replicas 1 -min-isr 1 -retention 1h0m0s -retention-bytes 5000000 -max-batch-bytes 2000000 -key-hash murmur2\n")
 	s.requireExit(1, "has 4 partitions, and they cannot be taken away\nsamsa: all other changes are made", "topic alter orders -yes -partitions 1 -retention 2h")
 	s.requireExit(1, `topic "oders" does not exist`, "topic alter oders -yes -partitions 9")
 	s.requireExit(1, `topic "none" does not exist`, "topic show none")
