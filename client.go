@@ -65,9 +65,8 @@ func newClient(r *cluster.Router) *Client {
 // survives the failure of any broker, including those in cfg.Addrs. Dial retries until a broker
 // responds or ctx ends. ctx does not limit the lifetime of the client.
 //
-// A request takes effect only in the cluster that the client has dialled, wherever a name leads. If that
-// cluster is silent for a minute, and an address in cfg.Addrs leads to an unrelated one, the client logs
-// an error and uses that one until its own responds again.
+// A request takes effect only in the cluster that the client has dialled, wherever a name leads. While its
+// addresses lead only to an unrelated cluster, calls fail and name that one. To move a client, dial again.
 //
 // If the cluster is replaced by a restore, a recovery or a newly founded one, the client switches once no
 // broker of the old one responds. It never returns from a restored or recovered cluster to its source. From any
@@ -233,9 +232,14 @@ func (c *Client) CreateTopic(ctx context.Context, cfg TopicConfig) error {
 	return c.router.CreateUserTopic(ctx, cfg)
 }
 
-// EnsureTopic creates a topic if it does not exist, and waits as [Client.CreateTopic] does. An
-// existing topic keeps its configuration, and any differences from cfg are logged. This lets a
-// program start after an operator has altered the topic.
+// EnsureTopic creates a topic if it does not exist, and waits as [Client.CreateTopic] does. It
+// raises the limits of an existing topic that cfg sets higher, such as Retention, MinISR and
+// MaxBatchBytes, and never lowers one. Other differences are only logged, so that a program can start
+// after a rollback, or after an operator has altered the topic.
+//
+// EnsureTopic does not turn on compaction for an existing topic. Instead, Compact without
+// CompactAndDelete lifts a default retention, so that each key keeps its value. If a change that would
+// keep records is denied, the error matches [ErrDenied].
 func (c *Client) EnsureTopic(ctx context.Context, cfg TopicConfig) error {
 	return c.router.EnsureTopic(ctx, cfg)
 }

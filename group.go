@@ -264,8 +264,9 @@ func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 }
 
 // Positions resolves start to an offset in each partition of the given topics, without committing
-// anything. If no topics are given, it uses those in which the group has committed offsets, except
-// for the requeue topics of package service/handle, which hold dead letters to be retried.
+// anything. If no topics are given, it uses those in which the group has committed offsets, and the
+// new ones whose records [Group.Info] counts as lag. It omits the requeue topics of package
+// service/handle, which hold dead letters to be retried.
 // Positions waits for the partitions' leaders.
 func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([]Position, error) {
 	if err := g.router.AwaitRestored(ctx); err != nil {
@@ -276,7 +277,7 @@ func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([
 	}
 	if len(topics) == 0 {
 		var err error
-		if topics, err = g.router.CommittedTopics(ctx, g.name); err != nil {
+		if topics, err = g.router.TopicsToReset(ctx, g.name); err != nil {
 			return nil, g.wrapError(err)
 		}
 		topics = slices.DeleteFunc(topics, func(name string) bool { return group.IsRequeueTopic(g.name, name) })
@@ -302,9 +303,7 @@ func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([
 }
 
 // Reset makes the group continue from start in each partition of the given topics. If no topics are
-// given, it uses the same ones as [Group.Positions], so requeued dead letters are not skipped. That
-// omits new topics in which the group has no committed offset, although [Group.Info] counts their
-// lag. Name them to reset them.
+// given, it uses the same ones as [Group.Positions], so requeued dead letters are not skipped.
 //
 // Reset also clears the commit metadata, which restarts the attempt counts of package
 // service/handle. Handlers drop their waiting records before start, with two exceptions that remain

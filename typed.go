@@ -188,8 +188,8 @@ func (t TypedTopic[T]) checkContentType(rec Record) error {
 //
 // # Keys in several partitions
 //
-// A key has records in several partitions after [Client.AddPartitions], or if its producers use
-// different key hashes. The value or tombstone with the latest Time counts, except that a tombstone in
+// A key has records in several partitions after its topic has grown, as through Kafka's tools, or if its
+// producers use different key hashes. The value or tombstone with the latest Time counts, except that a tombstone in
 // a partition that the key has left only cleans up there. Whether a tombstone outside the key's
 // partition deletes its value therefore depends on the topic:
 //   - If the topic has never grown, it does. So before you copy a grown topic that still has cleanup

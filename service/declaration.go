@@ -175,26 +175,26 @@ func (a *App) reconcile(ctx context.Context, stored partition.Topic, declared sa
 	ctx, cancel := context.WithTimeout(ctx, alterTimeout)
 	defer cancel()
 	for _, c := range changes {
-		difference := unexported.Router(a.client).View.Mismatch(stored, c.settings)
+		difference := unexported.Router(a.client).View.Mismatch(stored, c.Settings)
 		if difference == nil {
 			continue // a resize has replaced the declared value
 		}
-		if c.refusal == "" {
+		if c.Refusal == "" {
 			err := a.applyChange(ctx, c)
 			if err == nil {
-				a.logger.Info("topic setting changed", "topic", declared.Name, "setting", c.field, "value", c.value)
+				a.logger.Info("topic setting changed", "topic", declared.Name, "setting", c.Field, "value", c.Value)
 				continue
 			}
-			c.refusal = err.Error()
+			c.Refusal = err.Error()
 		}
-		a.logger.Warn("topic keeps its stored setting", "topic", declared.Name, "difference", difference, "reason", c.refusal,
+		a.logger.Warn("topic keeps its stored setting", "topic", declared.Name, "difference", difference, "reason", c.Refusal,
 			"remedy", "change the declaration or the topic")
 	}
 }
 
-func (a *App) applyChange(ctx context.Context, c change) error {
-	if c.settings.Partitions != 0 {
-		return unexported.Router(a.client).GrowUnused(ctx, c.settings.Name, c.settings.Partitions)
+func (a *App) applyChange(ctx context.Context, c topics.Change) error {
+	if c.Settings.Partitions != 0 {
+		return unexported.Router(a.client).Grow(ctx, c.Settings.Name, c.Settings.Partitions)
 	}
-	return a.client.AlterTopic(ctx, c.settings)
+	return a.client.AlterTopic(ctx, c.Settings)
 }

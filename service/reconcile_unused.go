@@ -14,18 +14,18 @@ import (
 // isSafeWhileUnused reports whether a refused change may be applied to a topic that has never had a record, which a
 // reader may have created without knowing the sender's settings. A limit is lowered only from its default, so that
 // of two declared values the higher one wins in any order.
-func (c change) isSafeWhileUnused(stored samsa.TopicConfig, role topics.Role) bool {
+func isSafeWhileUnused(c topics.Change, stored samsa.TopicConfig, role topics.Role) bool {
 	if role != topics.Application { // the settings are those of its owner
-		return role == topics.Cron && c.field != "Partitions" && c.isSafeWhileUnused(stored, topics.Application)
+		return role == topics.Cron && c.Field != "Partitions" && isSafeWhileUnused(c, stored, topics.Application)
 	}
-	if c.field == "Partitions" {
-		return c.settings.Partitions > stored.Partitions && !stored.KeyHistory
+	if c.Field == "Partitions" {
+		return c.Settings.Partitions > stored.Partitions && !stored.KeyHistory
 	}
 	if stored.Retention == 0 { // a client of Kafka sees zeros if it may not read the settings
 		return false
 	}
 	defaults := samsa.TopicConfig{}.WithDefaults(1, false)
-	switch c.field {
+	switch c.Field {
 	case "Compact", "LogAppendTime":
 		return true
 	case "CompactAndDelete":
@@ -44,14 +44,14 @@ func (c change) isSafeWhileUnused(stored samsa.TopicConfig, role topics.Role) bo
 	return false
 }
 
-// planForTopic is [planChanges] without the refusals that an unused topic does not need. It also returns the
+// planForTopic is [topics.PlanChanges] without the refusals that an unused topic does not need. It also returns the
 // topic that the changes refer to.
-func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared samsa.TopicConfig) (partition.Topic, []change) {
+func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared samsa.TopicConfig) (partition.Topic, []topics.Change) {
 	router := unexported.Router(a.client)
 	_, role := topics.Classify(stored.Config, func(name string) bool { _, exists := router.View.Topic(name); return exists })
-	needsUnused := func(c change) bool { return c.refusal != "" && c.isSafeWhileUnused(stored.Config, role) }
-	if changes := planChanges(stored.Config, declared); !slices.ContainsFunc(changes, needsUnused) {
-		return stored, planChanges(stored.Config, topics.WithoutCompaction(stored.Config, declared))
+	needsUnused := func(c topics.Change) bool { return c.Refusal != "" && isSafeWhileUnused(c, stored.Config, role) }
+	if changes := topics.PlanChanges(stored.Config, declared); !slices.ContainsFunc(changes, needsUnused) {
+		return stored, topics.PlanChanges(stored.Config, topics.WithoutCompaction(stored.Config, declared))
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, alterTimeout)
@@ -75,17 +75,17 @@ func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared
 	if err != nil || !unused {
 		declared = topics.WithoutCompaction(stored.Config, declared)
 	}
-	changes := planChanges(stored.Config, declared)
+	changes := topics.PlanChanges(stored.Config, declared)
 	for i := range changes {
 		switch c := &changes[i]; {
 		case !needsUnused(*c):
 		case err != nil:
-			c.refusal = "the topic may have records: " + err.Error()
+			c.Refusal = "the topic may have records: " + err.Error()
 		case !unused:
-		case c.field == "Partitions" && claimErr != nil:
-			c.refusal = claimErr.Error()
+		case c.Field == "Partitions" && claimErr != nil:
+			c.Refusal = claimErr.Error()
 		default:
-			c.refusal = ""
+			c.Refusal = ""
 		}
 	}
 	return stored, changes

@@ -79,13 +79,13 @@ func TestUnusedTopicTakesOnlySettingsThatReplaceADefault(t *testing.T) {
 		{cfg{}, cfg{KeyHash: samsa.XXHash64}, false},
 	} {
 		stored := c.stored.WithDefaults(3, false)
-		changes := planChanges(stored, c.declared)
+		changes := topics.PlanChanges(stored, c.declared)
 		require.Len(t, changes, 1, "%+v", c)
 		change, isCount := changes[0], c.declared.Partitions != 0
-		require.Equal(t, c.want, change.isSafeWhileUnused(stored, topics.Application), "%+v", c)
-		require.Equal(t, c.want && !isCount, change.isSafeWhileUnused(stored, topics.Cron), "%+v", c)
-		require.False(t, change.isSafeWhileUnused(stored, topics.Requeue), "%+v", c)
-		require.Equal(t, c.want && isCount, change.isSafeWhileUnused(cfg{Partitions: stored.Partitions, KeyHistory: stored.KeyHistory}, topics.Application), "hidden settings: %+v", c)
+		require.Equal(t, c.want, isSafeWhileUnused(change, stored, topics.Application), "%+v", c)
+		require.Equal(t, c.want && !isCount, isSafeWhileUnused(change, stored, topics.Cron), "%+v", c)
+		require.False(t, isSafeWhileUnused(change, stored, topics.Requeue), "%+v", c)
+		require.Equal(t, c.want && isCount, isSafeWhileUnused(change, cfg{Partitions: stored.Partitions, KeyHistory: stored.KeyHistory}, topics.Application), "hidden settings: %+v", c)
 	}
 }
 

@@ -147,9 +147,9 @@ func (r *Router) Evict(ctx context.Context, name, member string) error {
 	return err
 }
 
-// CommittedTopics returns the sorted names of the topics in which a group has committed offsets,
+// TopicsToReset returns the sorted names of the topics in which a group has committed offsets,
 // or partitions that count as lag although it has not started them.
-func (r *Router) CommittedTopics(ctx context.Context, name string) ([]string, error) {
+func (r *Router) TopicsToReset(ctx context.Context, name string) ([]string, error) {
 	info, err := r.DescribeGroup(ctx, name)
 	if err == nil {
 		err = r.Sync(ctx) // the view may lack a recently created topic

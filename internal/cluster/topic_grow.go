@@ -59,11 +59,6 @@ func (r *Router) Grow(ctx context.Context, topic string, total int) error {
 	return r.grow(ctx, found, total)
 }
 
-// GrowUnused is [Router.Grow] for a topic without records, in which no key can move.
-func (r *Router) GrowUnused(ctx context.Context, topic string, total int) error {
-	return r.Grow(ctx, topic, total)
-}
-
 func (r *Router) grow(ctx context.Context, t partition.Topic, total int) error {
 	op := addPartitionsOp(t.Config.Name)
 	resp, err := SendAdminRequest(ctx, r, op, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {

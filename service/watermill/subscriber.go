@@ -113,7 +113,7 @@ func (c SubscriberConfig) validate() error {
 }
 
 // SubscribeInitialize creates the topic with the settings in [SubscriberConfig].Topic if it does
-// not exist.
+// not exist. Like [samsa.Client.EnsureTopic], it raises the limits of an existing one.
 func (s *Subscriber) SubscribeInitialize(topic string) error {
 	cfg := s.cfg.Topic
 	cfg.Name = topic

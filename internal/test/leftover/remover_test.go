@@ -103,9 +103,9 @@ func TestRemoverWaitsThreeMinutesAfterAnElection(t *testing.T) {
 		f.sleepUntil(firstDue - 30*time.Second)
 		f.beginTerm()
 		time.Sleep(3 * time.Minute)
-		require.Equal(t, []string{"mail.dead"}, f.Topics())
+		require.Equal(t, []string{"mail.dead"}, unexported.KnownTopics(f.Client))
 		time.Sleep(time.Minute)
-		require.Empty(t, f.Topics())
+		require.Empty(t, unexported.KnownTopics(f.Client))
 	})
 }
 
@@ -117,9 +117,9 @@ func TestRemoverRestartsTheGracePeriodOnlyOfAClaimedTopic(t *testing.T) {
 		end := f.remover.Gate.BeginCreation("claimed.dead")
 		end()
 		time.Sleep(time.Hour)
-		require.Equal(t, []string{"claimed.dead"}, f.Topics())
+		require.Equal(t, []string{"claimed.dead"}, unexported.KnownTopics(f.Client))
 		time.Sleep(2 * time.Minute)
-		require.Empty(t, f.Topics())
+		require.Empty(t, unexported.KnownTopics(f.Client))
 	})
 }
 
@@ -161,7 +161,7 @@ func TestRemoverKeepsTheRecordOfARenameForAWeek(t *testing.T) {
 		f.createLeftover("purged.dead", endRecordWith(topics.RenamedToHeader))
 		f.createLeftover("renamed.dead", endRecordWith(topics.RenamedToHeader))
 		f.sleepUntil(firstDue + time.Minute)
-		require.Equal(t, []string{"purged.dead", "renamed.dead"}, f.Topics())
+		require.Equal(t, []string{"purged.dead", "renamed.dead"}, unexported.KnownTopics(f.Client))
 
 		producer, err := f.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
@@ -169,12 +169,12 @@ func TestRemoverKeepsTheRecordOfARenameForAWeek(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, producer.Close())
 		time.Sleep(day + time.Minute)
-		require.Equal(t, []string{"renamed.dead"}, f.Topics(), "the record is checked daily")
+		require.Equal(t, []string{"renamed.dead"}, unexported.KnownTopics(f.Client), "the record is checked daily")
 
 		f.sleepUntil(topics.RenameRetention - time.Minute)
-		require.Equal(t, []string{"renamed.dead"}, f.Topics())
+		require.Equal(t, []string{"renamed.dead"}, unexported.KnownTopics(f.Client))
 		f.sleepUntil(topics.RenameRetention + 2*time.Minute)
-		require.Empty(t, f.Topics())
+		require.Empty(t, unexported.KnownTopics(f.Client))
 	})
 }
 
@@ -187,8 +187,8 @@ func TestRemoverKeepsTheRecordOfARenameThatItFailsToRead(t *testing.T) {
 		f.sleepUntil(firstDue + 70*time.Second)
 		require.NoError(t, f.cluster.Restart(t.Context(), 1))
 		f.sleepUntil(day)
-		require.Equal(t, []string{"renamed.dead"}, f.Topics())
+		require.Equal(t, []string{"renamed.dead"}, unexported.KnownTopics(f.Client))
 		f.sleepUntil(topics.RenameRetention + 2*time.Minute)
-		require.Empty(t, f.Topics())
+		require.Empty(t, unexported.KnownTopics(f.Client))
 	})
 }

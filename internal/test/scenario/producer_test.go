@@ -350,7 +350,7 @@ func TestProducerRoutesByCurrentMetadata(t *testing.T) {
 					key := fmt.Append(nil, k)
 					sent, err := send(ctx, []samsa.Record{{Topic: ordersTopic, Key: key}})
 					require.NoError(t, err)
-					want, _ := samsa.ByKey.Partition(key, i+2)
+					want, _ := samsa.Murmur2.Partition(key, i+2)
 					require.Equal(t, want, sent[0].Partition)
 				}
 			}
@@ -410,7 +410,7 @@ func TestProducerUsesTopicKeyHash(t *testing.T) {
 		require.NoError(t, err)
 		client = broker.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "kafka", Partitions: 6, KeyHash: samsa.Murmur2}))
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "own", Partitions: 6}))
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "own", Partitions: 6, KeyHash: samsa.XXHash64}))
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "kafka"}), "zero matches any hash")
 		p, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
