@@ -70,10 +70,14 @@ func storedAtLeastOnce(topic string) func(*run) error {
 
 func storedIf(topic string, isRight func(e entry, found int) bool) func(*run) error {
 	return func(r *run) error {
+		info, err := r.admin.Topic(topic).Info(r.ctx)
+		if err != nil {
+			return err
+		}
 		found := make([]int, len(r.entries))
-		err := r.readAll(topic, func(rec samsa.Record) error {
+		err = r.readAll(topic, func(rec samsa.Record) error {
 			found[idOf(rec)]++
-			return r.checkOutput(rec)
+			return r.checkOutput(rec, info.Config.KeyHash)
 		})
 		if err != nil {
 			return err
@@ -90,8 +94,8 @@ func storedIf(topic string, isRight func(e entry, found int) bool) func(*run) er
 }
 
 // checkOutput requires the partition of the record's key. The value of a handler's output is the ID.
-func (r *run) checkOutput(rec samsa.Record) error {
-	if home, _ := samsa.Murmur2.Partition(rec.Key, r.partitions); rec.Partition != home {
+func (r *run) checkOutput(rec samsa.Record, hash samsa.KeyHash) error {
+	if home, _ := hash.Partition(rec.Key, r.partitions); rec.Partition != home {
 		return fmt.Errorf("record %s is in %v instead of partition %d", rec.Key, partitionOf(rec), home)
 	}
 	if bytes.Equal(rec.Value, rec.Key) {
