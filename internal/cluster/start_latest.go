@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -22,7 +23,7 @@ const baselineTimeout = time.Second
 // A baseline holds the partitions that existed when a consumer with StartLatest was created, and their
 // ends. The consumer reads all other partitions from their first record.
 type baseline struct {
-	createdAt time.Time
+	createdAt time.Time                   // rounded up to the next millisecond, the resolution of timestamps
 	ends      map[partition.ID]log.Offset // lacks the partitions whose leader did not respond in time
 	late      bool                        // current metadata did not arrive in time
 
@@ -79,7 +80,7 @@ var (
 
 // newBaseline returns the baseline of a new consumer. It stays unknown unless cfg.Start is Latest.
 func (r *Router) newBaseline(cfg consume.Config) *baseline {
-	b := &baseline{createdAt: time.Now()}
+	b := &baseline{createdAt: time.Now().Truncate(time.Millisecond).Add(time.Millisecond)}
 	if cfg.Start != consume.Latest {
 		return b
 	}
@@ -90,7 +91,12 @@ func (r *Router) newBaseline(cfg consume.Config) *baseline {
 	ctx, cancel := context.WithTimeout(r.ctx, baselineTimeout)
 	defer cancel()
 	if r.storePartitionCounts(ctx, b, entries) {
-		b.ends = r.readableEnds(ctx, r.subscribedPartitions(cfg, *b.counts.Load()), cfg.Uncommitted)
+		ids := r.subscribedPartitions(cfg, *b.counts.Load())
+		b.ends = r.readableEnds(ctx, ids, cfg.Uncommitted)
+		if len(b.ends) < len(ids) || len(b.hidden) > 0 {
+			// Some partitions start by time, so the caller's next record must not precede createdAt.
+			sleep.For(ctx, time.Until(b.createdAt))
+		}
 		return b
 	}
 	b.late = true

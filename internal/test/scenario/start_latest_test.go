@@ -72,7 +72,6 @@ func TestStartLatestSkipsOldRecordsThatStaleMetadataLacks(t *testing.T) {
 			}
 			cluster.Delay(1, 0, delay)
 			f.send("old", "orders.eu")
-			time.Sleep(time.Millisecond) // a start by time includes the current millisecond
 			c := f.subscribe(cfg, cfg.Topics...)
 			cluster.Heal()
 			time.Sleep(2 * delay)
@@ -98,7 +97,6 @@ func TestStartLatestBeginsAtTheTimeOfNewConsumerInAnOutage(t *testing.T) {
 		cluster := samsatest.Setup(t)
 		f := &patternFixture{t: t, admin: cluster.Broker(1).Client(), client: cluster.Client()}
 		f.send("old", "orders.eu")
-		time.Sleep(time.Millisecond)
 		cluster.Cut(0, 1)
 		began := time.Now()
 		c := f.subscribe(cfg, cfg.Topics...)
