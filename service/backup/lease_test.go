@@ -25,7 +25,7 @@ const leaseTerm = 30 * time.Second
 
 // openBroker returns a fixture for a single broker, with its own connection to the same store.
 func (f *fixture) openBroker(dir string) (*fixture, *samsa.Broker) {
-	broker, err := samsa.Open(f.ctx, samsa.Config{Dir: dir, Logger: f.logger()})
+	broker, err := samsa.Open(f.ctx, samsa.Config{Dir: dir, InMemory: dir == "", Logger: f.logger()})
 	require.NoError(f, err)
 	f.Cleanup(func() { _ = broker.Close() })
 	other := *f
