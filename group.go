@@ -225,7 +225,7 @@ func (g *Group) topicPartitions(ids []partition.ID) []TopicPartition {
 // If the group has members, the error matches [ErrGroupNotEmpty] and nothing is changed, unless all
 // offsets are -1 and the group no longer uses their topics: no member subscribes to one, and neither
 // a transaction nor a handler's waiting record depends on its offsets. If ctx ends first, the offsets
-// may or may not have been committed, so call Commit again.
+// may or may not have been committed. The error then matches [ErrOutcomeUnknown], so call Commit again.
 func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 	if err := g.router.AwaitRestored(ctx); err != nil {
 		return g.wrapError(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/replica/control"
 )
 
@@ -86,14 +87,19 @@ func (r *Router) DeleteUnusedOffsets(ctx context.Context, name string, ps []offs
 
 func (r *Router) commitAsNonMember(ctx context.Context, name string, mode offsets.CommitMode, ps []offsets.PartitionCommit) error {
 	req := offsets.CommitRequest{Group: name, MemberEpoch: offsets.NoMember, Mode: mode, Partitions: ps}
+	attempted := false
 	err := r.askCoordinator(ctx, OnCoordinator(name), func(ctx context.Context) (partition.Code, error) {
+		attempted = true
 		resp, err := r.Commit(ctx, req)
 		for _, code := range resp.Partitions {
 			resp.Code = max(resp.Code, code)
 		}
 		return resp.Code, err
 	})
+	interrupted := errors.Is(err, ErrClosed) || (ctx.Err() != nil && errors.Is(err, ctx.Err()))
 	switch {
+	case attempted && interrupted:
+		return fmt.Errorf("%w: %w", produce.ErrOutcomeUnknown, err)
 	case errors.Is(err, partition.Malformed): // an older release rejects an offset of -1
 		return fmt.Errorf("%w: the group's coordinator runs an older release; upgrade all brokers", partition.Unsupported)
 	case errors.Is(err, partition.GroupNotEmpty):

@@ -117,6 +117,10 @@ func (o outage) check(t *testing.T, name string, err error) {
 	switch matched := matchedSentinels(err); {
 	case name == "Producer.SendAll":
 		assert.Equal(t, o.sendErr, matched, name)
+	case name == "Group.Commit":
+		assert.Equal(t, []string{"ErrOutcomeUnknown"}, matched, name)
+	case name == "Group.Reset": // which may fail before its commit
+		assert.Subset(t, []string{"ErrOutcomeUnknown"}, matched, name)
 	case slices.Contains(wrapsLastAttempt, methodOf(name)): // the end of the context races with the last attempt
 		assert.Subset(t, append([]string{"ErrOutcomeUnknown"}, o.sendErr...), matched, name)
 	default:
