@@ -59,6 +59,9 @@ func (n *Node) logConfig(t partition.TopicConfig) log.Config {
 	if n.cfg.InMemory {
 		c.ZerosAhead = -1
 		c.SegmentBytes = min(c.SegmentBytes, n.eviction.maxSegmentBytes)
+		if t.Name == control.OffsetsTopic {
+			c.Space = nil // see checkMemory
+		}
 	} else if n.cfg.DiskLimit > 0 { // space is freed in whole segments, and compaction copies one
 		c.SegmentBytes = min(c.SegmentBytes, n.cfg.DiskLimit/32)
 	}

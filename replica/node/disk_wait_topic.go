@@ -34,6 +34,9 @@ const maxSlotBatchBytes = 4 << 10
 // allows, and leaves the other half for tombstones, slots and commits. The jobs in wait topics, and batches in a
 // cron topic that are too large for a slot, get a sixteenth, so that they leave space for dead letters.
 func (h replicaCallbacks) CheckSpace(b log.Batch) error {
+	if err := h.replica.checkMemory(b); err != nil {
+		return err
+	}
 	if !h.replica.limitsSpaceOf(b) {
 		return nil
 	}

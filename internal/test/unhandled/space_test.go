@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport"
 )
@@ -35,15 +36,20 @@ func runSmall(t *testing.T, cfg samsa.Config, test func(*fixture)) {
 	})
 }
 
+func randomBytes(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
+	return b
+}
+
 // fill sends large records until a send fails, but at most twice the broker's capacity.
 func (f *fixture) fill(topic string) (accepted []int, _ error) {
 	producer, err := f.client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: 5 * time.Second})
 	require.NoError(f, err)
 	defer producer.Close()
-	padding := make([]byte, 100<<10)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(padding)
+	padding := randomBytes(100 << 10)
 	for n := range 2 * limitBytes / len(padding) {
-		rec := samsa.Record{Topic: topic, Value: fmt.Append(nil, n), Headers: []samsa.Header{{Key: "padding", Value: padding}}}
+		rec := samsa.Record{Topic: topic, Key: []byte("key"), Value: fmt.Append(nil, n), Headers: []samsa.Header{{Key: "padding", Value: padding}}}
 		if _, err := producer.Send(f.Context(), rec); err != nil {
 			return accepted, err
 		}
@@ -110,5 +116,47 @@ func TestSendNamesTheGroupThatFillsTheDisk(t *testing.T) {
 		time.Sleep(9 * day)
 		_, err := f.fill("invoices")
 		require.ErrorContains(f, err, `bytes are kept until group "mail" has handled them; let it catch up, or delete it`)
+	})
+}
+
+// The files of many partitions grow by a page at once, which takes all of the memory that is kept free.
+func TestFullMemoryStillStoresCommits(t *testing.T) {
+	runSmall(t, samsa.Config{MemoryLimit: limitBytes}, func(f *fixture) {
+		const partitions = 100
+		wide := invoices.With(samsa.TopicConfig{Partitions: partitions})
+		f.runBriefly(f.mail(wide))
+		producer, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: 5 * time.Second})
+		require.NoError(f, err)
+		defer producer.Close()
+		for _, size := range []int{63 << 10, 2 << 10, 62 << 10, 2 << 10, 62 << 10} {
+			for n := range samsa.PartitionID(partitions) {
+				producer.SendAsync(f.Context(), samsa.Record{Topic: "invoices", Partition: n, Value: randomBytes(size)}, nil)
+			}
+			err = producer.Flush(f.Context())
+		}
+		require.ErrorContains(f, err, `group "mail"`)
+
+		ctx, cancel := context.WithTimeout(f.Context(), time.Minute)
+		defer cancel()
+		require.NoError(f, f.client.Group("mail").Delete(ctx))
+		_, err = f.fill("invoices")
+		require.NoError(f, err)
+	})
+}
+
+func TestHandlerWithStateDrainsFullMemory(t *testing.T) {
+	runSmall(t, samsa.Config{MemoryLimit: limitBytes}, func(f *fixture) {
+		register := func(app *service.App) {
+			service.HandleState(app, "mail", invoices, service.JSONState[int]("sums"), func(ctx context.Context, n int, sum *int) error {
+				*sum += n
+				return f.handle(ctx, n)
+			})
+		}
+		f.runBriefly(register)
+		accepted, err := f.fill("invoices")
+		require.Error(f, err)
+		f.runBriefly(register)
+		f.requireHandled(accepted...)
+		require.Empty(f, f.holds())
 	})
 }
