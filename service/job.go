@@ -104,7 +104,11 @@ func At(t time.Time) SendOption {
 
 // After delays a job by d from the call of Send.
 func After(d time.Duration) SendOption {
-	return func(o *jobOptions) { o.request.Due, o.request.Delay = time.Time{}, d }
+	return func(o *jobOptions) {
+		o.request.Due = time.Time{}
+		o.request.Delay = d
+		o.request.HasDelay = true
+	}
 }
 
 // Replace makes a job replace the pending one with its [ID], which must not be empty. If there is none,

@@ -22,7 +22,7 @@ func (a *App) prepareSuccessor(ctx context.Context, req *scheduler.Request) {
 	delivered, running := runningJob(ctx, req.Record.Topic, req.ID)
 	switch {
 	case !running:
-	case hasDueTime(*req):
+	case hasDueTime(*req) || req.HasDelay:
 		req.Replace = true
 	case a.now().Sub(delivered) < cmp.Or(req.Window, scheduler.DefaultWindow): // the ID is still in use
 		a.warnOfDroppedSuccessor(req.Record.Topic, req.ID)

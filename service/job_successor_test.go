@@ -27,6 +27,7 @@ func TestSuccessorOfAJobRunsOrIsReported(t *testing.T) {
 	}{
 		"After":                     {"plain", inbox, []SendOption{soon}, 0, 2, 0},
 		"After in a process":        {"process", inbox, []SendOption{soon}, 0, 2, 0},
+		"After(0)":                  {"plain", inbox, []SendOption{After(0)}, 0, 2, 0},
 		"At a time that has passed": {"plain", inbox, []SendOption{At(time.Unix(1, 0))}, 0, 2, 0},
 		"no due time":               {"plain", inbox, nil, 59 * time.Minute, 1, 1},
 		"no due time in a process":  {"process", inbox, nil, 0, 1, 1},

@@ -45,6 +45,8 @@ type Request struct {
 	Window  time.Duration // how long the ID is remembered after the delivery or cancellation
 
 	RejectRepeat bool // Send returns ErrRepeatedJob instead of nil
+
+	HasDelay bool // the sender has given a Delay, which may be 0
 }
 
 // Send waits until the job is stored, or dropped as a repeat. If the job is due, it waits for the delivery.
