@@ -31,7 +31,7 @@ func (m *ChangeRequest) CheckDenials(next *Policy) error {
 	if m.Restore || next.Enforced() || !m.Change.CreatesDenial() {
 		return nil
 	}
-	return errors.New("a denial would have no effect, because ACLs are not enforced; run `samsa acl enforce on` or call Client.EnforceACLs first")
+	return errors.New("a denial would have no effect, because ACLs are not enforced; run `samsa acl enforce on` first")
 }
 
 // CheckLockout returns an error if the step from old to next switches enforcement on, and leaves the sender

@@ -134,7 +134,7 @@ func (o *Offsets) missingOffsetError(p samsa.StoredPartition, c callback.Commit)
 		quoteSQL(o.group), quoteSQL(p.Topic), quoteSQL(p.TopicID), p.Partition, c.Offset)
 	return fmt.Errorf("sqloffsets: %v has no stored offset, but its group has committed %d without "+
 		"ExternalOffsets; to keep that progress, %s; to apply all records again, "+
-		"stop the group, and run `samsa group reset %s %[1]v -to start`", p, c.Offset, keepRemedy(c, "run `"+insert+"`, or pass it to Offsets.Begin"), o.group)
+		"stop the group, run `samsa group reset %s %[1]v -to start`, and use StartEarliest", p, c.Offset, keepRemedy(c, "run `"+insert+"`, or pass it to Offsets.Begin"), o.group)
 }
 
 // keepRemedy says how to keep the progress of a commit, given the way to store its offset.
