@@ -29,6 +29,7 @@ var stockLevels = JSONState[int]("stock")
 type stockSite struct {
 	*testing.T
 	isProcess bool
+	options   []HandlerOption // of the handler
 	input     samsa.TopicConfig
 	cluster   *samsatest.Cluster
 	client    *samsa.Client
@@ -69,7 +70,7 @@ func (s *stockSite) start() {
 	if s.isProcess {
 		On(NewProcess(s.app.App, "sum", stockLevels), moves, nil, add)
 	} else {
-		HandleState(s.app.App, "sum", moves, stockLevels, add)
+		HandleState(s.app.App, "sum", moves, stockLevels, add, s.options...)
 	}
 	s.stopApp = s.app.goRun()
 	time.Sleep(time.Minute)
@@ -461,6 +462,7 @@ func TestStateOnlyWarnsAfterEarlierReleaseHasCommittedOnReplacedInput(t *testing
 // A lost event may have deleted a value, so a state without values can be wrong too.
 func TestStateWithoutValuesPausesAfterInputIsReplaced(t *testing.T) {
 	withStockSite(t, false, func(s *stockSite) {
+		s.options = []HandlerOption{func(c *handle.Config) { c.Attempts = 10 }}
 		s.start()
 		s.move("no number")
 		time.Sleep(time.Hour)

@@ -131,7 +131,7 @@ type localBroker struct {
 
 func openLocalBroker(t *testing.T, dir string) localBroker {
 	t.Helper()
-	b, err := samsa.Open(t.Context(), samsa.Config{Dir: dir})
+	b, err := samsa.Open(t.Context(), samsa.Config{Dir: dir, InMemory: dir == ""})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, b.Close()) })
 	time.Sleep(10 * time.Second) // Let the elections finish.

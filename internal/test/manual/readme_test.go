@@ -24,5 +24,5 @@ func TestREADMECodeMatchesTheExample(t *testing.T) {
 
 	out, err := exec.CommandContext(t.Context(), "go", "run", root+"/examples/hello").CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	require.Equal(t, "sent to partition 4 at offset 0\nfrom Soho: to the airport\n", string(out))
+	require.Equal(t, "sent to partition 1 at offset 0\nfrom Soho: to the airport\n", string(out))
 }

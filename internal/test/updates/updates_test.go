@@ -192,14 +192,14 @@ func TestOnlyOwnPermissionsMakeClientStartOver(t *testing.T) {
 		s.measure("enforcement", current, plain, func() {
 			s.changeACLs(acl.Change{Create: grant(acl.Anonymous, "own-"), AddSuperUsers: []string{"User:root"}, Enforce: new(true)})
 		})
-		require.Len(t, unexported.KnownTopics(current), topics)
+		require.Len(t, unexported.KnownTopics(current.Client), topics)
 
 		got, _ := s.measure("new tenant", current, plain, func() {
 			s.changeACLs(acl.Change{Create: grant("User:next", "next-")})
 			s.createTopics("next-", 1)
 		})
 		require.Less(t, got, int64(1500))
-		require.Len(t, unexported.KnownTopics(current), topics)
+		require.Len(t, unexported.KnownTopics(current.Client), topics)
 		_, isRetained := router.View.TopicByID(other.ID)
 		require.True(t, isRetained && router.IsHidden(other.ID), "a hidden topic must not pass for a deleted one")
 
@@ -208,7 +208,7 @@ func TestOnlyOwnPermissionsMakeClientStartOver(t *testing.T) {
 		require.False(t, isRetained || router.IsHidden(other.ID))
 
 		s.measure("grant", current, plain, func() { s.changeACLs(acl.Change{Create: grant(acl.Anonymous, "next-")}) })
-		require.Contains(t, unexported.KnownTopics(current), "next-0")
+		require.Contains(t, unexported.KnownTopics(current.Client), "next-0")
 	})
 }
 
