@@ -75,7 +75,7 @@ func (r *Router) positionsOf(ctx context.Context, name string, logEnd func(parti
 		if err != nil {
 			return nil, nil, err
 		}
-		if first.Offset > end && offset > end { // the group starts over
+		if offset > end { // the group starts over
 			offset = 0
 		}
 		unhandled[id] = offset

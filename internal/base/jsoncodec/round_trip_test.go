@@ -211,7 +211,7 @@ func TestEncoderAcceptsValuesOfLossyTypesThatLoseNothing(t *testing.T) {
 		Kind writeOnly `json:",omitempty"`
 	}
 	for _, value := range []any{
-		Money{}, &Money{}, []*Money{nil}, struct{ Err error }{}, &guarded{}, struct{ *item }{}, struct{ *Money }{},
+		Money{}, &Money{}, []*Money{nil}, struct{ Err error }{}, &guarded{mu: sync.Mutex{}, count: 0}, struct{ *item }{}, struct{ *Money }{},
 		stamped{Time: time.Unix(1, 0).UTC()}, omitted{}, numbered(3), hooked{Name: "a"}, url.URL{Host: "a"},
 		map[writeOnly]int{}, map[prefixedKey]int{}, map[plainKey]int{"tea": 1}, map[cellKey]int{{Row: 'a'}: 1},
 		map[level]int{1: 2}, map[time.Time]int{time.Unix(1, 0).UTC(): 1}, chain{Next: &chain{}},

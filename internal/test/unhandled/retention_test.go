@@ -259,3 +259,56 @@ func TestRunCleanupSparesUnhandledRecords(t *testing.T) {
 		require.Equal(f, 1, f.stored(invoices))
 	})
 }
+
+// The group's commit refers to records that the election has lost, and new jobs have their offsets.
+func TestCommitFromBeforeAnUncleanElectionDoesNotPassNewRecords(t *testing.T) {
+	run(t, 3, func(f *fixture) {
+		ctx := f.Context()
+		register := f.mail(invoices.With(samsa.TopicConfig{Partitions: 1, Replicas: 2, MinISR: 1}))
+		stop := f.start(register)
+		f.send(invoices, 1)
+		info, err := f.client.Topic("invoices").Partition(0).Info(ctx)
+		require.NoError(f, err)
+		leader, follower := info.Replicas[0], info.Replicas[1]
+		require.NoError(f, f.cluster.Kill(follower))
+		require.NoError(f, f.cluster.WaitISR(ctx, "invoices", 1))
+		f.send(invoices, 2, 3)
+		time.Sleep(5 * time.Minute)
+		stop()
+		f.requireHandled(1, 2, 3)
+
+		require.NoError(f, f.cluster.Kill(leader))
+		require.NoError(f, f.cluster.Restart(ctx, follower))
+		time.Sleep(2 * time.Hour)
+		_, err = f.client.ElectUnclean(ctx, "invoices", 0, follower)
+		require.NoError(f, err)
+		require.NoError(f, f.cluster.Restart(ctx, leader))
+		f.send(invoices, 4, 5)
+		time.Sleep(9 * day)
+		f.runBriefly(register)
+		f.requireHandled(1, 2, 3, 4, 5)
+	})
+}
+
+func TestStoppedGroupHoldsEachPartitionOfEachInput(t *testing.T) {
+	run(t, 1, func(f *fixture) {
+		topics := []string{"invoices", "receipts"}
+		for _, name := range topics {
+			require.NoError(f, f.client.EnsureTopic(f.Context(), samsa.TopicConfig{Name: name, Partitions: 3}))
+		}
+		stop := f.cluster.Go(f, func(ctx context.Context) error {
+			return handle.Run(ctx, f.client, handle.Config{Group: "mail", Topics: topics}, func(context.Context, samsa.Record) error { return nil })
+		})
+		time.Sleep(time.Minute)
+		stop()
+		producer, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+		require.NoError(f, err)
+		for n := range samsa.PartitionID(6) {
+			_, err := producer.Send(f.Context(), samsa.Record{Topic: topics[n/3], Partition: n % 3})
+			require.NoError(f, err)
+		}
+		time.Sleep(9 * day)
+		require.Equal(f, 6, f.stored(invoices)+f.stored(receipts))
+		require.Len(f, f.holds()[0].Partitions, 6)
+	})
+}
