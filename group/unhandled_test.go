@@ -64,7 +64,7 @@ func TestFirstUnhandledCoversCurrentInputsOfHandlers(t *testing.T) {
 		"without commits":        {Info{Subscription: []string{"b", "mail.again"}}, "b/0=-1 b/1=-1"},
 		"pattern":                {Info{Subscription: []string{"b*", "a", "mail.again"}}, "a/0=-1 a/1=-1 b/0=-1 b/1=-1"},
 		"unknown subscription":   {Info{Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
-		"unstarted topic":        {Info{Unstarted: []partition.ID{{Topic: partition.UUID{2}}}}, "b/0=-1 b/1=-1"},
+		"unstarted topic":        {Info{Unstarted: []partition.ID{{Topic: partition.UUID{1}}, {Topic: partition.UUID{2}}}}, "a/0=-1 a/1=-1 b/0=-1 b/1=-1"},
 		"now plain consumers":    {Info{Subscription: []string{"a"}, Commits: both}, ""},
 		"plain consumers":        {Info{Group: "audit", Commits: both}, ""},
 		"topic of the same name": {Info{Group: "players", Commits: both}, ""},

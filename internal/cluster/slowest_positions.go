@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,8 +43,7 @@ func (r *Router) SlowestPositions(ctx context.Context, logEnd func(partition.ID)
 		}
 		for id, offset := range unhandled {
 			other, ok := slowest.Unhandled[id]
-			winsTie := offset == other.Offset && name < other.Group
-			if !ok || offset < other.Offset || winsTie {
+			if !ok || cmp.Or(cmp.Compare(offset, other.Offset), cmp.Compare(name, other.Group)) < 0 {
 				slowest.Unhandled[id] = group.Position{Group: name, Offset: offset}
 			}
 		}

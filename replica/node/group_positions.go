@@ -5,10 +5,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
 const (
@@ -88,34 +86,4 @@ func (g *groupPositions) get(suffices func(*groupPoll) bool) *groupPoll {
 		g.latest = g.poll()
 	}
 	return g.latest
-}
-
-// KeepUnread applies only in the grace period of a [retention.Gap]. While the position of any group is
-// unknown, all records count as unread. So do the offsets that a restore has skipped, until the group
-// has passed them.
-func (h replicaCallbacks) KeepUnread(from, to log.Offset) log.Offset {
-	r, g := h.replica, &h.replica.env.groups
-	if g.poll == nil || topics.IsInternal(r.Topic.Name) {
-		return to
-	}
-	g.lock <- struct{}{}
-	defer func() { <-g.lock }()
-	p := g.get(func(p *groupPoll) bool { return p.isNewerThan(groupPollInterval) })
-	if p.err == nil {
-		position, hasGroup := p.Unread[r.ID]
-		if from = max(from, position); !hasGroup || from >= to {
-			return to
-		}
-	}
-	r.env.tickers.retention.RequestAt(p.expiry(groupPollInterval))
-	r.env.tickers.compaction.RequestAt(p.expiry(groupPollInterval))
-	if time.Since(r.warnedOfUnreadAt) > retention.GracePeriod && r.env.ctx.Err() == nil {
-		r.warnedOfUnreadAt = time.Now()
-		attrs := []any{"partition", r.name(), "from", from, "below", to}
-		if p.err != nil {
-			attrs = append(attrs, "error", p.err)
-		}
-		r.env.logger.Warn("unread records expired during a stop or clock jump; kept for one more day", attrs...)
-	}
-	return from
 }

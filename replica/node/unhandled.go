@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -115,7 +116,7 @@ func (h *holdRound) firstUnhandled(r *Replica, upTo log.Offset) log.Offset {
 	}
 	upTo = min(upTo, p.endsBefore[r.ID])
 	position, hasHandler := p.Unhandled[r.ID]
-	if !hasHandler || position.Offset >= upTo {
+	if !hasHandler {
 		return upTo
 	}
 	// A commit need not pass markers and aborted records, or the offsets that compaction has removed.
@@ -157,9 +158,9 @@ func (h *holdRound) poll(r *Replica, upTo log.Offset) *groupPoll {
 func (h *holdRound) record(r *Replica, group string, from, to log.Offset) {
 	later, toErr := r.Log.SizeFrom(to)
 	total, fromErr := r.Log.SizeFrom(from)
-	bytes := int64(1) // a read error must not hide the hold
-	if fromErr == nil && toErr == nil {
-		bytes = max(total-later, 1)
+	bytes := total - later
+	if cmp.Or(fromErr, toErr) != nil { // which must not hide the hold
+		bytes = 1
 	}
 	if bytes > h.found[r.ID].bytes {
 		h.found[r.ID] = hold{group: group, bytes: bytes}

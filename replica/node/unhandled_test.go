@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,9 +23,10 @@ import (
 // A holdFixture has one broker whose partitions have three batches of two records, each in its own
 // segment. One group stands at the same offset in all of them.
 type holdFixture struct {
-	t    *testing.T
-	node *Node
-	ids  []partition.ID
+	t        *testing.T
+	node     *Node
+	ids      []partition.ID
+	warnings *warningCounter
 
 	mu     sync.Mutex // guards the fields below
 	offset log.Offset
@@ -32,14 +35,31 @@ type holdFixture struct {
 	polls  int
 }
 
+// A warningCounter counts the warnings of failed polls.
+type warningCounter struct {
+	slog.Handler
+	count atomic.Int32
+}
+
+func (*warningCounter) Enabled(context.Context, slog.Level) bool { return true }
+
+func (w *warningCounter) Handle(_ context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, "groups unavailable") {
+		w.count.Add(1)
+	}
+	return nil
+}
+
 func withHolds(t *testing.T, partitions int, test func(*holdFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, func(cfg *Config) { // so that days pass quickly
-			cfg.HeartbeatInterval = time.Hour
+		warnings := &warningCounter{Handler: slog.DiscardHandler}
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.Logger = slog.New(warnings)
+			cfg.HeartbeatInterval = time.Hour // so that days pass quickly
 			cfg.SessionTimeout = 3 * time.Hour
 		})
 		first := c.createTopic(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: 1, MinISR: 1})
-		f := &holdFixture{t: t}
+		f := &holdFixture{t: t, warnings: warnings}
 		for n := range partition.PartitionID(partitions) {
 			id := partition.ID{Topic: first.Topic, Partition: n}
 			c.waitForISRSize(id, 1)
@@ -140,6 +160,56 @@ func TestHoldRoundKeepsAllRecordsIfThePollFails(t *testing.T) {
 	})
 }
 
+func TestHoldRoundWarnsOfFailedPollsOncePerHour(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		f.firstUnhandled(6, true)
+		require.Zero(f.t, f.warnings.count.Load())
+		f.err = errors.New("no coordinator")
+		time.Sleep(groupPollInterval)
+		f.firstUnhandled(6, true)
+		time.Sleep(pollWarningInterval - 1)
+		f.firstUnhandled(6, true)
+		require.EqualValues(f.t, 1, f.warnings.count.Load())
+		time.Sleep(1)
+		f.firstUnhandled(6, false)
+		require.EqualValues(f.t, 2, f.warnings.count.Load())
+	})
+}
+
+func TestHoldRoundReportsNoHoldForDeletedRecords(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		r := f.node.replica(f.ids[0])
+		require.NoError(f.t, r.Trim(4))
+		round := newHoldRound(groupPollInterval)
+		for _, upTo := range []log.Offset{3, 4} {
+			require.Equal(f.t, upTo, round.firstUnhandled(r, upTo))
+		}
+		require.Empty(f.t, round.found)
+	})
+}
+
+func TestHoldRoundBoundsOnlyTheDefaultLimitsOfApplicationTopics(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		r := f.node.replica(f.ids[0])
+		waits := func(topic partition.TopicConfig) (age, size bool) {
+			bounds := newHoldRound(groupPollInterval).boundsFor(r, topic.WithDefaults(1, true))
+			return bounds.Age != nil && bounds.Age(6) == 0, bounds.Size != nil && bounds.Size(6) == 0
+		}
+		requireWaits := func(topic partition.TopicConfig, wantAge, wantSize bool) {
+			f.t.Helper()
+			age, size := waits(topic)
+			require.Equal(f.t, []bool{wantAge, wantSize}, []bool{age, size})
+		}
+		requireWaits(partition.TopicConfig{Name: "jobs"}, true, true)
+		requireWaits(partition.TopicConfig{Name: "jobs", Retention: time.Hour}, false, true)
+		requireWaits(partition.TopicConfig{Name: "jobs", RetentionBytes: 256<<20 + 1}, true, false)
+		requireWaits(partition.TopicConfig{Name: topics.CronTopic("report")}, false, false)
+		r.env.cfg.InMemory = false
+		requireWaits(partition.TopicConfig{Name: "jobs", RetentionBytes: 256 << 20}, true, false)
+		r.env.cfg.InMemory = true
+	})
+}
+
 func TestHoldRoundReusesASlowPollForLonger(t *testing.T) {
 	withHolds(t, 1, func(f *holdFixture) {
 		f.offset = 6
@@ -168,8 +238,14 @@ func TestHoldsCostAnIdleBrokerOnePollPerHour(t *testing.T) {
 
 		f.mu.Lock()
 		f.offset = 6
+		f.err = errors.New("no coordinator")
 		f.mu.Unlock()
 		polls(time.Hour + time.Minute)
+		require.Zero(f.t, f.node.replica(f.ids[0]).Log.Start())
+		f.mu.Lock()
+		f.err = nil
+		f.mu.Unlock()
+		polls(2 * groupPollInterval)
 		require.EqualValues(f.t, 6, f.node.replica(f.ids[0]).Log.Start())
 		require.Zero(f.t, polls(24*time.Hour), "nothing is held")
 	})
@@ -179,8 +255,9 @@ func TestHoldsExplainNamesTheGroupWithMostBytes(t *testing.T) {
 	var h holds
 	require.Empty(t, h.explain())
 	id := func(n partition.PartitionID) partition.ID { return partition.ID{Partition: n} }
-	h.retention.Store(&map[partition.ID]hold{id(0): {"audit", 7}, id(1): {"mail", 5}, id(2): {"mail", 1}, id(3): {"stats", 9}})
 	h.eviction.Store(&map[partition.ID]hold{id(1): {"audit", 5}, id(2): {"mail", 4}})
+	require.Contains(t, h.explain(), `5 bytes are kept until group "audit"`)
+	h.retention.Store(&map[partition.ID]hold{id(0): {"audit", 7}, id(1): {"mail", 5}, id(2): {"mail", 1}, id(3): {"stats", 9}})
 	require.Contains(t, h.explain(), `9 bytes are kept until group "mail" has handled them`)
 }
 
