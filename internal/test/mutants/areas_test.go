@@ -77,7 +77,7 @@ var areas = []area{
 		},
 		tests: []string{
 			"replica/internal/retention", "replica/local", "replica/node",
-			"internal/test/scenario -test.run=Retention|Expires|DeleteBefore|LowTraffic|^TestUpgrade",
+			"internal/test/scenario -test.run=Retention|Expires|DeleteBefore|LowTraffic|^TestUpgrade", "internal/test/unhandled",
 		},
 	},
 	{

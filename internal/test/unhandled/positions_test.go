@@ -33,12 +33,13 @@ func TestSlowestPositionsCoverAllGroupsAndWantedPartitions(t *testing.T) {
 		for name, offset := range map[string]samsa.Offset{"a": 9, "b": 7, "c": 8, "plain": 5} {
 			commit(name, "invoices", 0, offset)
 		}
-		for _, name := range []string{"receipts", "first", "second"} {
+		for _, name := range []string{"receipts", "first", "second", "third"} {
 			require.NoError(f, f.client.EnsureTopic(ctx, samsa.TopicConfig{Name: name, Partitions: 2}))
 		}
 		commit("plain", "receipts", 0, 3)
-		for _, topics := range [][]string{{"first", "receipts"}, {"receipts", "second"}} {
-			consumer, err := f.client.NewConsumer(samsa.ConsumerConfig{Group: "running", Topics: topics})
+		commit("plain", "third", 0, 3)
+		for _, topics := range [][]string{{"receipts", "first"}, {"receipts", "second"}} {
+			consumer, err := f.client.NewConsumer(samsa.ConsumerConfig{Group: "running", Topics: topics, Manual: true})
 			require.NoError(f, err)
 			defer consumer.Close()
 			go func() { _, _ = consumer.Poll(ctx, 1) }()
@@ -55,7 +56,7 @@ func TestSlowestPositionsCoverAllGroupsAndWantedPartitions(t *testing.T) {
 		require.Equal(f, want, positions.Unhandled)
 
 		require.EqualValues(f, 5, positions.Unread[id("invoices", 0)])
-		for _, unread := range []partition.ID{id("invoices", partitions-1), id("receipts", 0), id("first", 1), id("second", 1)} {
+		for _, unread := range []partition.ID{id("invoices", partitions-1), id("receipts", 0), id("first", 1), id("second", 1), id("third", 1)} {
 			require.Contains(f, positions.Unread, unread)
 			require.Zero(f, positions.Unread[unread])
 		}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -18,6 +19,7 @@ func TestGroupCanBePausedAndResumed(t *testing.T) {
 	app, err := service.Open(ctx, service.Config{Dir: t.TempDir(), Allow: allow, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	mails, handled := service.JSON("mails", func(m mail) string { return m.To }), make(chan string, 2)
+	mails.Settings.Retention = 48 * time.Hour // the default would wait for the group
 	service.Handle(app, "mailer", mails, func(_ context.Context, m mail) error {
 		handled <- m.Text
 		return nil
