@@ -18,6 +18,8 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/internal/retention"
+	"github.com/samsalog/samsa/replica/local"
 )
 
 // A holdFixture has one broker whose partitions have three batches of two records, each in its own
@@ -259,6 +261,51 @@ func TestHoldsExplainNamesTheGroupWithMostBytes(t *testing.T) {
 	require.Contains(t, h.explain(), `5 bytes are kept until group "audit"`)
 	h.retention.Store(&map[partition.ID]hold{id(0): {"audit", 7}, id(1): {"mail", 5}, id(2): {"mail", 1}, id(3): {"stats", 9}})
 	require.Contains(t, h.explain(), `9 bytes are kept until group "mail" has handled them`)
+}
+
+func TestHoldsLimitEvictionFromMemory(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		f.offset = 3
+		round := newHoldRound(evictionBackoff)
+		require.True(f.t, f.node.newLogMaintainer().deleteOldestSegments(1, round))
+		require.Empty(f.t, round.found, "the oldest segment is enough")
+		require.False(f.t, f.node.newLogMaintainer().deleteOldestSegments(1<<30, round))
+		require.EqualValues(f.t, 2, f.node.replica(f.ids[0]).Log.Start())
+		require.Len(f.t, round.found, 1)
+	})
+}
+
+func TestHoldsAreAskedOnlyForTheRecordsBeyondTheSizeLimit(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		r := f.node.replica(f.ids[0])
+		var asked []log.Offset
+		keepAll := func(upTo log.Offset) log.Offset {
+			asked = append(asked, upTo)
+			return 0
+		}
+		batchBytes := int64(len(newBatch(2, 10)))
+		limits := []int64{3 * batchBytes, 2 * batchBytes}
+		for _, limit := range limits {
+			r.Retain(time.Now(), partition.TopicConfig{RetentionBytes: limit}, local.Bounds{Size: keepAll})
+		}
+		require.Equal(f.t, []log.Offset{2}, asked)
+		require.Zero(f.t, r.Log.Start())
+
+		// A disk that is short of space also applies the limit within a segment.
+		r.Log.SetSegmentBytes(1 << 20)
+		f.produce(r.ID)
+		f.produce(r.ID)
+		require.NoError(f.t, r.Trim(4))
+		for _, limit := range limits {
+			start, err := r.startForSize(retention.Policy{MaxBytes: limit}, keepAll)
+			require.NoError(f.t, err)
+			require.LessOrEqual(f.t, start, r.Log.Start())
+		}
+		require.Equal(f.t, []log.Offset{2, 6}, asked)
+		start, err := r.startForSize(retention.Policy{MaxBytes: 2 * batchBytes}, nil)
+		require.NoError(f.t, err)
+		require.EqualValues(f.t, 6, start)
+	})
 }
 
 // A shortFS reports a given free space.
