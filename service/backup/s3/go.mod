@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/minio/minio-go/v7 v7.4.1
-	github.com/samsalog/samsa v0.0.0-20270104212144-32156d40d7b5
+	github.com/samsalog/samsa v0.0.0-20270105154131-b1e65b16c21d
 	github.com/stretchr/testify v1.12.1
 )
 
