@@ -2,6 +2,7 @@ package processes
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,14 @@ var allowEverything = []samsa.ACL{
 	{Principal: "*", Operation: samsa.ACLAlter, Resource: samsa.ResourceCluster},
 	{Principal: "*", Operation: samsa.ACLAll, Resource: samsa.ResourceGroup, Name: "*"},
 	{Principal: "*", Operation: samsa.ACLAll, Resource: samsa.ResourceTopic, Name: "*"},
+}
+
+// allowCopies names the topics of a group that the wildcard does not cover beside a denial.
+func allowCopies(group, source string) (acls []samsa.ACL) {
+	for _, name := range slices.Concat(topics.SharedTopics(group), topics.SourceTopics(group, source)) {
+		acls = append(acls, samsa.ACL{Principal: "*", Operation: samsa.ACLRead, Resource: samsa.ResourceTopic, Name: name})
+	}
+	return acls
 }
 
 // A broker of the earlier release blocks enforcement and cannot return after it. Its clients keep working.
@@ -50,6 +59,7 @@ func (p releaseBinaries) testACLs(t *testing.T) {
 	require.NoError(t, c.client.CreateACLs(c.ctx, allowEverything...))
 	require.NoError(t, c.client.EnforceACLs(c.ctx, true))
 	require.NoError(t, c.client.CreateACLs(c.ctx, samsa.ACL{Principal: "*", Operation: samsa.ACLAll, Resource: samsa.ResourceTopic, Name: "hidden", Deny: true}))
+	require.NoError(t, c.client.CreateACLs(c.ctx, allowCopies("handler", "events")...))
 	c.runApplication(p.old, p.new)
 	c.restart(2, p.new, func(id int) { c.shutDownBroker(id); c.requireStartFails(id, p.old) })
 	c.requireStartFails(3, p.old) // broker 3 has an empty data directory
@@ -65,6 +75,7 @@ func (p releaseBinaries) testHiddenTopics(t *testing.T) {
 			const perKey = 100
 			g := newMixedGroup(t, c, name, false)
 			denial := samsa.ACL{Principal: "*", Operation: samsa.ACLAll, Resource: samsa.ResourceTopic, Name: hidden, Deny: true}
+			require.NoError(t, c.client.CreateACLs(c.ctx, allowCopies(name, name)...))
 			g.send(perKey)
 			g.release(5)
 			worker, _ := g.startWorkerProcess(p.old)
