@@ -60,12 +60,19 @@ func withHolds(t *testing.T, partitions int, test func(*holdFixture)) {
 			cfg.HeartbeatInterval = time.Hour // so that days pass quickly
 			cfg.SessionTimeout = 3 * time.Hour
 		})
-		first := c.createTopic(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: 1, MinISR: 1})
 		f := &holdFixture{t: t, warnings: warnings}
+		require.NoError(t, c.stopBroker(1)) // the groups must be attached before the node runs
+		var err error
+		f.node, err = Open(c.brokerConfig(1))
+		require.NoError(t, err)
+		f.node.AttachGroups(f.positions)
+		c.runNode(1, f.node)
+		c.waitUnfenced(1)
+
+		first := c.createTopic(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: 1, MinISR: 1})
 		for n := range partition.PartitionID(partitions) {
 			id := partition.ID{Topic: first.Topic, Partition: n}
 			c.waitForISRSize(id, 1)
-			f.node = c.leaderNode(id)
 			f.ids = append(f.ids, id)
 			f.node.replica(id).Log.SetSegmentBytes(1)
 			for range 3 {
@@ -73,7 +80,6 @@ func withHolds(t *testing.T, partitions int, test func(*holdFixture)) {
 			}
 		}
 		synctest.Wait()
-		f.node.AttachGroups(f.positions)
 		test(f)
 	})
 }
@@ -206,6 +212,7 @@ func TestHoldRoundBoundsOnlyTheDefaultLimitsOfApplicationTopics(t *testing.T) {
 		requireWaits(partition.TopicConfig{Name: "jobs", Retention: time.Hour}, false, true)
 		requireWaits(partition.TopicConfig{Name: "jobs", RetentionBytes: 256<<20 + 1}, true, false)
 		requireWaits(partition.TopicConfig{Name: topics.CronTopic("report")}, false, false)
+		synctest.Wait()
 		r.env.cfg.InMemory = false
 		requireWaits(partition.TopicConfig{Name: "jobs", RetentionBytes: 256 << 20}, true, false)
 		r.env.cfg.InMemory = true
@@ -360,6 +367,7 @@ func TestHoldsMakeMemoryRejectNewWorkButNoCommits(t *testing.T) {
 		require.True(t, accepts(commits, plain, kept))
 		require.True(t, accepts(commits, marker, 0))
 
+		synctest.Wait()
 		commits.env.cfg.InMemory = false
 		require.True(t, accepts(commits, plain, 0), "on a disk, the log decides")
 		commits.env.cfg.InMemory = true
