@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -33,6 +34,7 @@ func TestEachWayToSendRejectsAValueThatWouldLoseData(t *testing.T) {
 			require.ErrorContains(t, send(payment{money{1250}}), "field Price (service.money) has only unexported fields", name)
 			require.NoError(t, send(payment{}), name)
 		}
+		c.Advance(t, time.Minute) // until the transaction of the job is readable
 		require.Len(t, c.Collect(t, "payments", 0), len(ways))
 		require.NotContains(t, f.logged(), "WARN")
 	})
