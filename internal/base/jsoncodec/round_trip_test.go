@@ -160,7 +160,7 @@ func TestEncoderNamesTheFieldThatWouldBeLost(t *testing.T) {
 	count.Add(1)
 	entries := new(sync.Map)
 	entries.Store(1, 1)
-	for _, value := range []any{count, entries, struct{ Hook func() }{}, map[float64]int{}} {
+	for _, value := range []any{count, entries, struct{ Hook func() }{}, map[[2]int]int{{1, 2}: 3}} {
 		_, err := encodeChecked(value)
 		require.ErrorContains(t, err, "would not read back", "%T", value)
 	}
