@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/stretchr/testify/require"
 )
 
@@ -75,7 +76,7 @@ func runSchedule(f *fixture, cfg samsa.TopicConfig, rng *rand.Rand) {
 		}},
 		{"add partition", 1, func() {
 			partitions++
-			require.NoError(f, f.admin().AddPartitions(f.ctx, cfg.Name, partitions))
+			require.NoError(f, unexported.Router(f.admin()).Grow(f.ctx, cfg.Name, partitions))
 		}},
 		{"recreate", 1, func() { f.recreateTopic(cfg); partitions = 1 }},
 		{"reopen", 1, func() {

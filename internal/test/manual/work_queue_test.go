@@ -82,7 +82,9 @@ func testKept(t *testing.T, c *samsatest.Cluster) {
 	start(t, c, func(app *service.App) { addUploads(app, work) })
 	time.Sleep(3 * time.Minute)
 	require.EqualValues(t, 10, finished.Load())
-	for _, p := range c.Client().Topic("uploads").Partitions() {
+	partitions, err := c.Client().Topic("uploads").Partitions(t.Context())
+	require.NoError(t, err)
+	for _, p := range partitions {
 		first, end, err := p.Bounds(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, end.Offset, first)
