@@ -167,7 +167,7 @@ func (m *model) exceededLimit(r *record, now time.Time) (limit string) {
 		if now.Sub(t.deletedAt) > cleanupLimit {
 			return "its topic"
 		}
-	case t.expires() && now.Sub(r.arrivalMax) > t.retention()+t.retentionSlack() && !m.keptAfterStop(r, now):
+	case t.expires() && now.Sub(r.arrivalMax) > t.retention()+t.retentionSlack() && !m.keptAfterStop(r, now) && !m.keptForHandler(r, now):
 		return fmt.Sprint("Retention ", t.retention())
 	case r.nextWithSameKey != nil && now.Sub(r.nextWithSameKey.arrivalMax) > t.maxCompactionLag():
 		return fmt.Sprint("MaxCompactionLag ", t.maxCompactionLag())
@@ -175,6 +175,21 @@ func (m *model) exceededLimit(r *record, now time.Time) (limit string) {
 		return fmt.Sprint("TombstoneRetention ", t.tombstoneRetention())
 	}
 	return ""
+}
+
+// heldCleanupLimit is how long after its handling a held record may remain: a commit, a poll of the
+// groups, and a round of cleanup.
+const heldCleanupLimit = 2 * time.Minute
+
+// keptForHandler reports whether the default retention may keep r, because the handlers have yet to
+// finish an earlier record or one of the same segment, or have only just done so.
+func (m *model) keptForHandler(r *record, now time.Time) bool {
+	t := r.topic
+	return t.retention() == 7*day && !t.Compact && slices.ContainsFunc(m.records, func(other *record) bool {
+		inReach := other.topic == t && other.partition == r.partition && other.arrivalMin.Sub(r.arrivalMax) <= t.retentionSlack()
+		isNeeded := other.delivery == pending || now.Sub(other.deliveryDue) <= heldCleanupLimit
+		return inReach && other.outcome == sendAccepted && isNeeded
+	})
 }
 
 // scheduleDelivery sets when the record's next attempt is due. After a group reset, both the record and its
