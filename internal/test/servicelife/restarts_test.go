@@ -144,6 +144,9 @@ func (sim *simulation) startService() {
 	sim.client = sim.cluster.Broker(sim.embeddedID).Client()
 	sim.startBackup()
 	for _, cfg := range slices.Concat(topicConfigs, ledgerTopics, []samsa.TopicConfig{sessionsTopic}) {
+		if t := sim.topics[cfg.Name]; t != nil { // otherwise EnsureTopic would raise a lowered limit
+			cfg.Retention = t.Retention
+		}
 		sim.must(sim.client.EnsureTopic(sim.ctx, cfg))
 	}
 	var err error
