@@ -29,7 +29,8 @@ type ride struct {
 }
 
 func topic(name string) service.Topic[ride] {
-	return service.JSON(name, func(r ride) string { return r.Rider })
+	// The limits hold for the way in which this hash spreads the riders over the leaders.
+	return service.JSON(name, func(r ride) string { return r.Rider }).With(samsa.TopicConfig{KeyHash: samsa.XXHash64})
 }
 
 var requested, matched, paid = topic("requested"), topic("matched"), topic("paid")
