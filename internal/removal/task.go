@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/samsalog/samsa/internal/base/osfile"
 	"github.com/samsalog/samsa/log/vfs"
 )
 
@@ -29,7 +30,7 @@ func Files(fsys vfs.FS, dir string, paths []string) *Task {
 
 // Dir returns a task that durably removes dir. The file named marker, by which the next process recognizes an
 // unfinished removal, must be durable. It stays until the removal of all other entries is durable too, so a crash
-// leaves a marked directory, an empty one, or none.
+// leaves a marked directory, an empty one, or none. The targets of symbolic links below dir stay.
 func Dir(fsys vfs.FS, dir, marker string) *Task {
 	return &Task{fsys: fsys, dir: dir, marker: marker}
 }
@@ -58,17 +59,34 @@ func (t *Task) step() (done bool, err error) {
 		}
 	}
 	if len(t.paths) > 0 {
-		if err := ignoreNotExist(t.fsys.Remove(t.paths[0])); err != nil {
-			t.skipped = append(t.skipped, t.paths[0])
-			t.skippedErr = cmp.Or(t.skippedErr, err)
-		}
-		t.paths = t.paths[1:]
+		t.removeNextEntry()
 	}
 	if len(t.paths) > 0 {
 		return false, nil
 	}
 	err = t.endPass()
 	return err == nil && !t.removesDir(), err
+}
+
+// removeNextEntry removes an entry or, if that is a directory with contents, queues those for this pass.
+// The next pass then finds it empty. It tries the removal first, because an FS lists the target of a
+// symbolic link like a directory, but removes the link itself.
+func (t *Task) removeNextEntry() {
+	path := t.paths[0]
+	t.paths = t.paths[1:]
+	err := ignoreNotExist(t.fsys.Remove(path))
+	if err == nil {
+		return
+	}
+	if t.removesDir() && !osfile.IsLink(path) {
+		contents, _ := listEntries(t.fsys, path, "") // fails for a file
+		if len(contents) > 0 {
+			t.paths = append(t.paths, contents...)
+			return
+		}
+	}
+	t.skipped = append(t.skipped, path)
+	t.skippedErr = cmp.Or(t.skippedErr, err)
 }
 
 // endPass prepares the next pass, and returns the first error of this one.
@@ -98,7 +116,7 @@ func (t *Task) removeEmptiedDir() error {
 	return vfs.SyncDir(t.fsys, filepath.Dir(t.dir))
 }
 
-// listEntries returns the paths below dir, except for its entry named skip. A directory follows its contents.
+// listEntries returns the paths of the entries of dir, except for the one named skip.
 func listEntries(fsys vfs.FS, dir, skip string) (paths []string, err error) {
 	names, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -108,10 +126,7 @@ func listEntries(fsys vfs.FS, dir, skip string) (paths []string, err error) {
 		if name == skip {
 			continue
 		}
-		path := filepath.Join(dir, name)
-		contents, _ := listEntries(fsys, path, "") // fails for a file
-		paths = append(paths, contents...)
-		paths = append(paths, path)
+		paths = append(paths, filepath.Join(dir, name))
 	}
 	return paths, nil
 }

@@ -140,3 +140,18 @@ func TestTaskRemovesTheOtherFilesIfOneFails(t *testing.T) {
 		require.LessOrEqual(t, disk.Used(), int64(fileBytes))
 	}
 }
+
+func TestFilesRetriesOnlyTheFailedRemovals(t *testing.T) {
+	disk := newDisk(t, "a/1", "a/2")
+	task := filesTask(disk, "a", "1", "2")
+	disk.Inject(logtest.Fault{Op: logtest.Remove, Name: "2", Err: syscall.EIO})
+	require.ErrorIs(t, task.Run(), syscall.EIO)
+	var removed []string
+	disk.Before(func(op logtest.Op, name string) {
+		if op == logtest.Remove {
+			removed = append(removed, filepath.Base(name))
+		}
+	})
+	require.NoError(t, task.Run())
+	require.Equal(t, []string{"2"}, removed)
+}

@@ -26,6 +26,12 @@ func ReadDirNames(dir string) (names []string, err error) {
 	return names, err
 }
 
+// IsLink reports whether path is a symbolic link or, on Windows, a junction.
+func IsLink(path string) bool {
+	_, err := os.Readlink(path)
+	return err == nil
+}
+
 // Do makes any other call that accesses path, and repeats it while the file is in use. op names the
 // call in an error that matches [ErrInUse].
 func Do(op, path string, call func() error) error { return do(op, path, call) }

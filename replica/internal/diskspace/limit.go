@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/samsalog/samsa/internal/base/osfile"
 	"github.com/samsalog/samsa/log/vfs"
 )
 
@@ -51,14 +52,17 @@ func (l *Limit) Lock(dir string) (unlock func() error, err error) {
 	return unlock, nil
 }
 
-// measure counts a file, or all files below a directory. It skips unreadable ones, like lost+found.
+// measure counts a file, or all files below a directory. It skips unreadable ones, like lost+found,
+// and the symbolic links below the directory.
 func (l *Limit) measure(path string) {
 	names, err := l.Disk.ReadDir(path)
 	if err != nil {
 		l.setSize(l.usageOf(path), fileSize(l.Disk, path))
 	}
 	for _, name := range names {
-		l.measure(filepath.Join(path, name))
+		if entry := filepath.Join(path, name); !osfile.IsLink(entry) {
+			l.measure(entry)
+		}
 	}
 }
 
