@@ -17,7 +17,8 @@
 //	    A dead broker is therefore fenced first.
 //	N4  A broker is reachable if a probe has succeeded more recently than any verdict of N3 could form, and
 //	    probes have succeeded without a gap for as long as such a verdict can be outdated. Faults that begin or
-//	    end on several links at once thus never make one link look better than another.
+//	    end on several links at once thus never make one link look better than another. A verdict can span two
+//	    faults, so a success counts for only one probe timeout, unless the link is narrow.
 //	N5  A leader is cut off if too few of its replicas remain without those that report it as unreachable, and
 //	    a link to it is stalled (N9). A missing report, as from release 0.6.0, counts in its favour.
 //	N6  A successor needs enough replicas that report it as reachable. A missing report counts against it.

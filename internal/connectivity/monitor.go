@@ -275,6 +275,10 @@ func (m *Monitor) Report(now time.Time, controller partition.BrokerID) *Report {
 
 // isReachable implements N4.
 func (m *Monitor) isReachable(now time.Time, l *link) bool {
+	isNarrow := now.Before(l.narrowUntil)
+	if !isNarrow && now.Sub(l.lastSuccess) > m.timeout { // the next success is overdue
+		return false
+	}
 	return now.Before(l.lastSuccess.Add(m.successLifetime())) && !now.Before(l.trustedFrom)
 }
 

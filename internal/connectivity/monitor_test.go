@@ -218,6 +218,44 @@ func TestLinksThatFailAndHealTogetherNeverDiffer(t *testing.T) {
 	}
 }
 
+// Two probes fail in different faults and form a verdict. The other link has worked between the faults.
+func TestSuccessBetweenTwoFaultsExpiresBeforeAVerdict(t *testing.T) {
+	const step = 100 * time.Millisecond
+	for phase := step; phase < timeout; phase += step {
+		h := newHarness()
+		surveyFor := func(d time.Duration) {
+			for end := h.now.Add(d); h.now.Before(end); h.run(step) {
+				h.Survey(h.now)
+				r := h.Report(h.now, 3)
+				require.False(t, r.CannotReach(2) && r.Reaches(3), "phase %v", phase)
+			}
+		}
+		h.suspect(h.now, 3) // shifts the probes of this link
+		h.run(phase)
+		surveyFor(3*timeout - step)
+		require.True(t, h.Report(h.now, 3).Reaches(3))
+		h.paths[2] = silent
+		surveyFor(timeout)
+		h.paths[3] = silent
+		surveyFor(2 * timeout)
+		require.True(t, h.Report(h.now, 3).CannotReach(2))
+	}
+}
+
+func TestSuccessOutlastsTheProbeIntervalOnlyOnANarrowLink(t *testing.T) {
+	h := newHarness()
+	h.paths[2] = func(Probe) (time.Duration, bool) { return timeout / narrowLinkDivisor, true }
+	for range 7 {
+		h.Survey(h.now)
+		h.run(time.Second)
+	}
+	require.Equal(t, ids{2, 3}, h.Report(h.now, 3).Reachable)
+	due := h.links[3].lastSuccess.Add(timeout)
+	require.Equal(t, ids{2, 3}, h.Report(due, 3).Reachable)
+	require.Equal(t, ids{2}, h.Report(due.Add(1), 3).Reachable)
+	require.Equal(t, ids{2}, h.Report(due.Add(time.Second), 3).Reachable)
+}
+
 func TestRestartedBrokerIsProbedAnew(t *testing.T) {
 	h := newHarness()
 	h.breakLink(2)

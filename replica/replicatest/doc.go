@@ -311,9 +311,10 @@
 // # When a seed fails
 //
 // The test reports the end of the trace and the faults that the failure depends on. [Shrink] finds
-// those by rerunning the seed with some faults skipped. To print every event of a seed, run
+// those by rerunning the seed with some faults skipped. It also prints a command that shows every
+// event. Keep all its flags, because each of them changes the run:
 //
-//	SAMSA_FIRST_SEED=46 go test ./replica/replicatest -run SimulatedCluster -story -v
+//	SAMSA_FIRST_SEED=47 go test -C replica/replicatest -run SimulatedCluster -story -events=5000 -journal -links
 //
 // Any change to the simulator can change what a seed does, so every bug that it finds also gets a
 // dedicated test next to the fix.

@@ -50,9 +50,10 @@ func TestRandomSeedsRunUntilInvariantIsViolated(t *testing.T) {
 	sim := simulatorFromFlags()
 	first, n := sample.SeedRange(t, 1, defaultSeeds)
 	for seed := first; seed < first+uint64(n); seed++ {
-		if r := sim.run(t, Options{Seed: seed, Events: *eventsFlag, Journal: *journalFlag, Transactions: *transactionsFlag}); r.Err != nil {
+		opt := Options{Seed: seed, Events: *eventsFlag, Journal: *journalFlag, Transactions: *transactionsFlag}
+		if r := sim.run(t, opt); r.Err != nil {
 			rule := violatedRule(r.Err)
-			t.Fatalf("seed %d violates %s: %s", seed, rule, strings.TrimPrefix(r.Err.Error(), rule+": "))
+			t.Fatalf("seed %d violates %s: %s\nreplay: %s", seed, rule, strings.TrimPrefix(r.Err.Error(), rule+": "), sim.replayCommand(opt))
 		}
 	}
 }

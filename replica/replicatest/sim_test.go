@@ -4,12 +4,15 @@ import (
 	"bufio"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"testing/cryptotest"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/sample"
 )
@@ -22,6 +25,7 @@ var (
 	blackoutsFlag    = flag.Bool("blackouts", false, "play every seed with blackouts, and none without")
 	addressesFlag    = flag.Bool("addresses", false, "play every seed with misdirected calls and a move or a second cluster, and none without")
 	linksFlag        = flag.Bool("links", false, "play every seed with half-broken links, and none without")
+	unmonitoredFlag  = flag.Bool("unmonitored", false, "with -story or -until.broken, let no broker monitor its links, as in the regression seeds")
 	eventsFlag       = flag.Int("events", 5000, "events of a seed before its faults end")
 	timeLimitFlag    = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
 )
@@ -134,7 +138,37 @@ type simulator struct {
 }
 
 func simulatorFromFlags() simulator {
-	return simulator{conditional: *conditionalFlag, blackouts: *blackoutsFlag, addresses: *addressesFlag, links: *linksFlag}
+	return simulator{
+		conditional: *conditionalFlag, blackouts: *blackoutsFlag, addresses: *addressesFlag, links: *linksFlag,
+		unmonitored: *unmonitoredFlag,
+	}
+}
+
+// replayCommand returns a command for the root of the repository that repeats a run, and prints its events.
+func (s *simulator) replayCommand(opt Options) string {
+	command := fmt.Sprintf("SAMSA_FIRST_SEED=%d go test -C replica/replicatest -run SimulatedCluster -story -events=%d", opt.Seed, opt.Events)
+	flags := map[string]bool{
+		"journal": opt.Journal, "transactions": opt.Transactions, "conditional": s.conditional,
+		"blackouts": s.blackouts, "addresses": s.addresses, "links": s.links, "unmonitored": s.unmonitored,
+	}
+	for _, name := range slices.Sorted(maps.Keys(flags)) {
+		if flags[name] {
+			command += " -" + name
+		}
+	}
+	return command
+}
+
+func TestReplayCommandHasTheFlagsOfItsRun(t *testing.T) {
+	const common = "SAMSA_FIRST_SEED=7 go test -C replica/replicatest -run SimulatedCluster -story -events=50"
+	require.Equal(t, common, new(simulator).replayCommand(Options{Seed: 7, Events: 50}))
+
+	all := simulator{conditional: true, blackouts: true, addresses: true, links: true, unmonitored: true}
+	command := all.replayCommand(Options{Seed: 7, Events: 50, Journal: true, Transactions: true})
+	require.Equal(t, common+" -addresses -blackouts -conditional -journal -links -transactions -unmonitored", command)
+	for name := range strings.FieldsSeq(strings.TrimPrefix(command, common)) {
+		require.NotNil(t, flag.Lookup(name[1:]), name)
+	}
 }
 
 // run runs one seed, and also seeds the global randomness that raft uses. Tests that call it
@@ -239,6 +273,15 @@ func TestLateJoinMayHideTheVerdictFromV1Client(t *testing.T) {
 	}
 }
 
+// In this run, a probe succeeds between two faults of all links, and the probes of other links fail in both.
+func TestSuccessfulProbeBetweenTwoFaultsMovesNoLeader(t *testing.T) {
+	opt := Options{Seed: 772006107, Events: 5000, Journal: true}
+	sim := simulator{links: true}
+	if r := sim.run(t, opt); r.Err != nil {
+		sim.reportFailure(t, opt, r)
+	}
+}
+
 func runSeedRange(t *testing.T, first, n uint64) {
 	started := time.Now()
 	var total Counts
@@ -254,7 +297,7 @@ func runSeedRange(t *testing.T, first, n uint64) {
 		}
 		if opt.Seed%20 == 0 {
 			if rerun := sim.run(t, opt); rerun.Hash != r.Hash {
-				t.Errorf("seed %d: a second run produced a different trace", opt.Seed)
+				t.Errorf("seed %d: a second run produced a different trace\nreplay: %s", opt.Seed, sim.replayCommand(opt))
 			}
 		}
 		played++
@@ -401,8 +444,8 @@ func (s *simulator) reportFailure(t *testing.T, opt Options, r Result) {
 			fmt.Fprintf(&b, "  %v\n", f)
 		}
 	}
-	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nreplay: SAMSA_FIRST_SEED=%d go test -C replica/replicatest -run SimulatedCluster -events=%d -journal=%t -transactions=%t -conditional=%t -blackouts=%t -addresses=%t -links=%t -story",
-		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, opt.Events, opt.Journal, opt.Transactions, s.conditional, s.blackouts, s.addresses, s.links)
+	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nreplay: %s",
+		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), s.replayCommand(opt))
 }
 
 var hashFileFlag = flag.String("hashes", "", "write the trace hash of each seed to this file")
