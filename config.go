@@ -87,11 +87,11 @@ type Config struct {
 	//
 	// Health and metrics treat the directory as a disk of this size. The limit counts the sizes of files,
 	// not their blocks. A segment takes at most 1/32 of it, and the journal and the space that is kept
-	// free at most 1/16 each. A directory that is already too large opens, and rejects records until it
-	// has shrunk.
+	// free at most 1/16 each. Twice that space, and at least 4 MiB, is for the output of handlers. A
+	// directory that is already too large opens, and rejects records until it has shrunk.
 	//
-	// With less than 128 MiB free, the broker compacts early. A disk stops counting as full once 48 MiB is
-	// free, or 33 MiB if no record has been rejected for a minute. These sizes exclude DiskHeadroom, and are
+	// With less than 192 MiB free, the broker compacts early. A disk stops counting as full once 112 MiB is
+	// free, or 97 MiB if no record has been rejected for a minute. These sizes exclude DiskHeadroom, and are
 	// smaller with a DiskLimit below 512 MiB.
 	//
 	// By default, there is no limit.
@@ -295,7 +295,8 @@ type Config struct {
 	//
 	// Each broker counts that time for itself, and a restart loses up to an hour of it. A group does not
 	// expire while a transaction has offsets pending for it, or while its topics are being restored.
-	// Groups of handlers with state are exempt. The jobs and dead letters of an expired group remain.
+	// Handlers with state, or whose App declares their topic with KeepUntilHandled, are exempt. So are processes,
+	// cron jobs, and a restored group until its next start. The jobs and dead letters of an expired group remain.
 	//
 	// Zero means that groups are kept as long as their topics.
 	GroupExpiry time.Duration

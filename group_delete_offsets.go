@@ -73,7 +73,7 @@ func (g *Group) checkNoWaitingRecords(ctx context.Context, info group.Info, topi
 		if unfinished > 0 {
 			return waitingRecordsError(topic)
 		}
-		hasMetadata = hasMetadata || c.Commit.Metadata != ""
+		hasMetadata = hasMetadata || c.Commit.CommitterMetadata() != ""
 	}
 	return g.checkEmptyQueues(ctx, topicOf, hasMetadata)
 }

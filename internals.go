@@ -18,6 +18,7 @@ var _ = cluster.RegisterRoot(cluster.RootFuncs{
 	NewConsumer: func(c, cfg any, memberSuffix string, bufferBytes int) (any, error) {
 		return c.(*Client).newConsumer(cfg.(ConsumerConfig), memberSuffix, bufferBytes)
 	},
+	MaxTransactionBytes: func(t any) int { return t.(*Transactor).inner.MaxBytes() },
 	NewMemberTransactor: func(c, cfg any) (any, error) {
 		return c.(*Client).newMemberTransactor(cfg.(TransactorConfig))
 	},
@@ -29,6 +30,9 @@ var _ = cluster.RegisterRoot(cluster.RootFuncs{
 		p.(*Producer).sendBounded(ctx, rec.(*Record), done)
 	},
 	StoreInTransaction: func(tx, recs any) error { return tx.(*Tx).store(recs.([]Record)) },
+	ResetPosition: func(ctx context.Context, p, start any) (any, error) {
+		return p.(*Partition).resetPosition(ctx, start.(Start))
+	},
 })
 
 func clientInternals(client any) cluster.ClientInternals {

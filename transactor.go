@@ -136,7 +136,7 @@ func (c *Client) newTransactor(cfg TransactorConfig, owner partition.UUID) (*Tra
 	if err := cfg.validate(c); err != nil {
 		return nil, fmt.Errorf("samsa: bad TransactorConfig: %w", err)
 	}
-	watched := &transactor.Cluster{Router: c.router}
+	watched := &transactor.Cluster{Router: c.router, NewWork: cfg.Consumer == nil}
 	producer, err := c.newInnerProducer(cfg.Producer, watched)
 	if err != nil {
 		return nil, err

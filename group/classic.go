@@ -102,7 +102,7 @@ func (c *Coordinator) sendClassicReplies(replies []classic.Reply) {
 
 // commitForClient stores the commits of a validated client.
 func (c *Coordinator) commitForClient(m *member, r *classic.Request, mode offsets.CommitMode) classic.Response {
-	return classic.Response{Committed: c.writeCommits(m, &offsets.CommitRequest{MemberEpoch: MemberEpoch(r.Generation), Partitions: r.Commits, Mode: mode})}
+	return classic.Response{Committed: c.writeCommits(m, &offsets.CommitRequest{MemberEpoch: MemberEpoch(r.Generation), Partitions: r.Commits, Mode: mode}, false)}
 }
 
 // refusesOtherProtocols reports whether the group has clients that the coordinator cannot assign to.

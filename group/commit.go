@@ -21,12 +21,12 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 		c.reply(token, offsets.CommitResponse{Code: code})
 		return
 	}
-	c.reply(token, offsets.CommitResponse{Partitions: c.writeCommits(m, r)})
+	c.reply(token, offsets.CommitResponse{Partitions: c.writeCommits(m, r, false)})
 }
 
 // writeCommits stores the commits of a validated member, or of a non-member if m is nil. It returns
 // a code for each.
-func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partition.Code {
+func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest, restored bool) []partition.Code {
 	heldOnly := m != nil && (r.Mode != offsets.CommitAny || r.MemberEpoch > m.currentAssignment.Epoch)
 	replaced := make(map[partition.ID]bool)
 	var subscribed map[partition.UUID]bool
@@ -46,7 +46,7 @@ func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partit
 		case subscribed[p.ID.Topic]:
 			code = partition.GroupNotEmpty
 		default:
-			c.writeCommit(p)
+			c.writeCommit(p, restored)
 			if _, pending := c.pendingCommitProducers[p.ID]; pending {
 				replaced[p.ID] = true
 			}
@@ -63,11 +63,12 @@ func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partit
 }
 
 // writeCommit stores or deletes one commit.
-func (c *Coordinator) writeCommit(p offsets.PartitionCommit) {
+func (c *Coordinator) writeCommit(p offsets.PartitionCommit, restored bool) {
+	isEpochTrusted := restored || p.Epoch == 0 || p.Metadata == offsets.ResetMetadata
 	if c.share.Exists() && !share.IsPosition(p.Metadata) {
 		p.Metadata = c.share.ResetMetadata(p.Offset)
 	}
-	if share.IsPosition(p.Metadata) {
+	if share.IsPosition(p.Metadata) && !isEpochTrusted {
 		p.Epoch = log.NoEpoch // with one above the leader's, each read would look stale
 	}
 	rec := c.commitRecord(p)
@@ -76,7 +77,7 @@ func (c *Coordinator) writeCommit(p offsets.PartitionCommit) {
 }
 
 func (c *Coordinator) deleteCommit(id partition.ID) {
-	c.writeCommit(offsets.PartitionCommit{ID: id, Offset: deleteCommitOffset})
+	c.writeCommit(offsets.PartitionCommit{ID: id, Offset: deleteCommitOffset}, false)
 }
 
 func (c *Coordinator) commitRecord(p offsets.PartitionCommit) CommitRecord {

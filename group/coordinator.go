@@ -238,7 +238,7 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		c.handleCommit(in.Token, &in.Request)
 	case restoredCommit:
 		c.backdateGroup(in.request.Began)
-		c.reply(in.token, offsets.CommitResponse{Partitions: c.writeCommits(nil, &in.request)})
+		c.reply(in.token, offsets.CommitResponse{Partitions: c.writeCommits(nil, &in.request, true)})
 	case transactionalCommit:
 		c.reply(in.token, txn.Response{Code: c.handleTransactionalCommit(in.serial, &in.request)})
 	case transactionMarker:

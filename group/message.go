@@ -134,6 +134,9 @@ type (
 		// Subscription has the topics and patterns of a stopped group's last members. It is empty if
 		// they are unknown. Only Service.Describe sets it.
 		Subscription []string
+		// MembersHidden accompanies the code Denied from Apache Kafka, if a member has a topic that the
+		// client may not describe. Commits then has the offsets in the other topics.
+		MembersHidden bool
 	}
 	// MemberInfo describes a member for operators.
 	MemberInfo struct {
@@ -373,6 +376,9 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 	if len(m.Info.Subscription) > 0 {
 		w.Field(11, func(w *wire.Writer) { encodeStrings(w, m.Info.Subscription) })
 	}
+	if m.Info.MembersHidden {
+		w.Field(12, func(w *wire.Writer) { w.Bool(true) })
+	}
 }
 
 // DecodeDescribeResponse decodes a whole message.
@@ -416,6 +422,8 @@ func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 			m.Info.StartTime = r.Int64()
 		case 11:
 			m.Info.Subscription = decodeStrings(r, maxTopics)
+		case 12:
+			m.Info.MembersHidden = r.Bool()
 		}
 	})
 	return m, err

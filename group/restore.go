@@ -5,6 +5,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"time"
 )
 
 // While a topic is being restored, a coordinator assigns none of its partitions, and makes ordinary
@@ -23,12 +24,16 @@ type restoredCommit struct {
 
 func (restoredCommit) input() {}
 
+// restoredGroupRetention exempts a restored group from expiry until a member joins. An archive does not say
+// whether the group was exempt.
+const restoredGroupRetention = 100 * 365 * 24 * time.Hour
+
 // backdateGroup applies [offsets.CommitRequest.Began].
 func (c *Coordinator) backdateGroup(began log.Offset) {
 	switch {
 	case began <= 0:
 	case c.groupRecord == nil:
-		c.writeRecord(GroupRecord{Began: began})
+		c.writeRecord(GroupRecord{Began: began, RetentionMs: restoredGroupRetention.Milliseconds()})
 	case began < c.groupRecord.Began:
 		c.writeRecord(GroupRecord{Began: began, RetentionMs: c.groupRecord.RetentionMs})
 	}

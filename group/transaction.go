@@ -146,7 +146,7 @@ func (c *Coordinator) handleTransactionMarker(m log.Marker) {
 	}
 	c.writeRecord(rec)
 	for _, p := range commits {
-		c.writeCommit(p)
+		c.writeCommit(p, false)
 	}
 }
 

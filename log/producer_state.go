@@ -31,7 +31,7 @@ const (
 	noProducerID = -1
 
 	// recentBatchesPerProducer is the number of batches per producer that are remembered to detect
-	// duplicates. It equals the number that a producer may have in flight.
+	// duplicates. A producer with more in flight relies on [Log.FindOriginal].
 	recentBatchesPerProducer = 5
 
 	// maxProducers limits the producer table to about 2 MB. Beyond it, the least recently active

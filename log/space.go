@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 
 	"github.com/samsalog/samsa/internal/journal"
@@ -17,6 +18,8 @@ import (
 // with [ErrFull] before anything is written. Appends succeed again once space has been freed.
 // Transaction markers may use half of the reserve, because retention stops at an open transaction.
 //
+// Appends that can wait may be refused earlier, so that the others still fit; see [Space.Claim].
+//
 // A Space queries the file system again once half of the available space may have been used, and on
 // every append while space is short. If the FS is not a [Roomer], logs write until the disk is
 // full.
@@ -28,6 +31,9 @@ type Space struct {
 	removals            *removal.Queue    // nil unless the FS provides one
 	dir                 string
 	reserveBytes        int64
+	marginBytes         int64
+	claimedBytes        atomic.Int64
+	lastFree            atomic.Int64 // the result of the latest query
 	bytesUntilNextCheck atomic.Int64 // bytes that may be appended before the next query
 	plentiful           atomic.Bool  // the last query found no shortage
 }
@@ -59,6 +65,7 @@ func NewSpace(fsys FS, dir string, reserve int64) *Space {
 	s.pledger, _ = fsys.(journal.Pledger)
 	s.suspender, _ = fsys.(journal.Suspender)
 	s.removals = removal.QueueOf(fsys)
+	s.lastFree.Store(math.MaxInt64)
 	return s
 }
 
@@ -80,18 +87,27 @@ func (s *Space) accountForWrite(n int) error {
 	if s == nil || s.fsys == nil || s.bytesUntilNextCheck.Add(-int64(n)) >= 0 {
 		return nil
 	}
-	free, err := s.removals.MakeRoom(s.fsys, s.dir, s.reserveBytes+int64(n))
-	if err != nil {
-		return err
-	}
-	s.plentiful.Store(s.shortage(free) == 0)
-	surplus := free - s.reserveBytes - int64(n)
-	if surplus < 0 {
-		s.bytesUntilNextCheck.Store(0)
+	free, err := s.query(int64(n))
+	if err == nil && free-int64(n) < s.reserveBytes {
 		return &FullError{Dir: s.dir, Room: free, Reserve: s.reserveBytes}
 	}
-	s.bytesUntilNextCheck.Store(min(surplus/2, maxBytesBetweenSpaceChecks))
-	return nil
+	return err
+}
+
+// query returns the free space. It schedules the next query for when n bytes have been written, and half
+// of those that then remain before the margin or, within the margin, before the reserve.
+func (s *Space) query(n int64) (free int64, err error) {
+	if free, err = s.removals.MakeRoom(s.fsys, s.dir, s.limit()+n); err != nil {
+		return 0, err
+	}
+	s.lastFree.Store(free)
+	s.plentiful.Store(s.shortage(free) == 0)
+	floor := s.limit()
+	if free < floor {
+		floor = s.reserveBytes
+	}
+	s.bytesUntilNextCheck.Store(min(max(free-n-floor, 0)/2, maxBytesBetweenSpaceChecks))
+	return free, nil
 }
 
 // accountWithoutQuery is like accountForWrite, but returns false where that would query the file system.
@@ -182,18 +198,31 @@ func onlyControlBatches(batches []byte) bool {
 	return true
 }
 
-// Ample reports whether the free space is at least one and a half times the reserve. It queries the
-// file system, and returns true if the FS is not a [Roomer].
-func (s *Space) Ample() bool {
+// Usable returns the free space above the reserve and the margin, which may be negative. It queries the
+// file system, and returns math.MaxInt64 if the FS is not a [Roomer].
+func (s *Space) Usable() (int64, error) {
 	if s == nil || s.fsys == nil {
-		return true
+		return math.MaxInt64, nil
 	}
 	free, err := s.fsys.Room(s.dir)
-	return err == nil && free-s.reserveBytes >= s.reserveBytes/2
+	if err != nil {
+		return 0, err
+	}
+	if s.InMargin() && free >= s.limit() {
+		s.bytesUntilNextCheck.Store(0) // it counts toward the reserve
+		s.lastFree.Store(free)
+	}
+	return free - s.limit(), nil
 }
 
-// Shortage returns how many bytes should be deleted to keep the disk from filling up. If the free
-// space is below four times the reserve, that is the amount needed to reach five times the reserve.
+// Ample reports whether [Space.Usable] is at least half of the reserve.
+func (s *Space) Ample() bool {
+	usable, err := s.Usable()
+	return s == nil || err == nil && usable >= s.reserveBytes/2
+}
+
+// Shortage returns how many bytes should be deleted to keep the disk from filling up. If [Space.Usable]
+// is below three times the reserve, that is the amount needed to reach four times the reserve.
 // Otherwise, or if the free space cannot be determined, it is 0.
 func (s *Space) Shortage() int64 {
 	if s == nil || s.fsys == nil {
@@ -207,10 +236,11 @@ func (s *Space) Shortage() int64 {
 }
 
 func (s *Space) shortage(free int64) int64 {
-	if free >= 4*s.reserveBytes {
+	usable := free - s.limit()
+	if usable >= 3*s.reserveBytes {
 		return 0
 	}
-	return 5*s.reserveBytes - free
+	return 4*s.reserveBytes - usable
 }
 
 // A FullError reports that a disk has too little free space. It matches [ErrFull], and also

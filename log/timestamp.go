@@ -25,8 +25,11 @@ func (b Batch) withMaxTimestamp(t int64, attrs uint16) Batch {
 }
 
 // TimestampOfOriginal returns the maximum timestamp with which a batch was first appended, if
-// [Log.CheckProducer] reports it as a duplicate. It is safe for concurrent use.
+// [Log.CheckProducer] or [Log.FindOriginal] reports it as a duplicate. It is safe for concurrent use.
 func (l *Log) TimestampOfOriginal(duplicate Batch) (t int64, ok bool) {
+	if original := l.searchOriginal(duplicate); original != nil {
+		return original.MaxTimestamp(), true
+	}
 	l.producers.mu.Lock()
 	defer l.producers.mu.Unlock()
 	if i, known := l.producers.indexOf(duplicate.ProducerID()); known {

@@ -32,6 +32,23 @@ type Commit struct {
 	Timestamp int64      // commit time on the coordinator's clock, in Unix milliseconds
 }
 
+// ResetMetadata marks a commit that was made with neither an epoch nor metadata, as by an offset reset.
+// Its Epoch is the partition's leader epoch at that time. Applications never see the mark.
+const ResetMetadata = "samsa-reset"
+
+// IsReset reports whether the commit was made with neither an epoch nor metadata.
+func (c Commit) IsReset() bool {
+	return c.Metadata == ResetMetadata || (c.Epoch < 0 && c.Metadata == "")
+}
+
+// CommitterMetadata returns the metadata that the committer has supplied.
+func (c Commit) CommitterMetadata() string {
+	if c.Metadata == ResetMetadata {
+		return ""
+	}
+	return c.Metadata
+}
+
 // MaxMetadata is the maximum length of a commit's Metadata, in bytes.
 const MaxMetadata = 4096
 

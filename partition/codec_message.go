@@ -32,6 +32,7 @@ func (m *ProduceRequest) Encode(w *wire.Writer) {
 	encodeFlagField(w, 2, m.MayResume)
 	encodeInt64Field(w, 3, int64(m.ProducerIssuedAt))
 	encodeFlagField(w, 4, m.DeferJoin)
+	encodeFlagField(w, 5, m.NewWork)
 }
 
 // NewProducerAge is the greatest age of a producer whose [ProduceRequest] has ProducerIssuedAt.
@@ -60,6 +61,8 @@ func DecodeProduceRequest(b []byte) (ProduceRequest, error) {
 			m.ProducerIssuedAt = log.Offset(r.Int64())
 		case 4:
 			m.DeferJoin = r.Bool()
+		case 5:
+			m.NewWork = r.Bool()
 		}
 	})
 	return m, err
@@ -85,6 +88,7 @@ func (m *ProduceResponse) Encode(w *wire.Writer) {
 	if reason := m.Reason; reason != "" {
 		w.Field(3, func(w *wire.Writer) { w.String(reason) })
 	}
+	encodeInt64Field(w, 4, m.TransactionBytes)
 }
 
 // MaxReasonBytes limits ProduceResponse.Reason.
@@ -132,6 +136,8 @@ func (d *decoder) readProduceResponse() (ProduceResponse, error) {
 			m.AppendTime = r.Int64()
 		case 3:
 			m.Reason = r.String(MaxReasonBytes)
+		case 4:
+			m.TransactionBytes = r.Int64()
 		}
 	})
 	return m, err

@@ -33,6 +33,9 @@ type (
 		// DeferJoin lets the leader skip that, because the producer will name the partition when it
 		// ends the transaction. It needs [LevelOfDeferredJoins].
 		DeferJoin bool
+		// NewWork means that the transaction consumes no records. A broker that is short of space refuses
+		// it as early as a batch outside of transactions.
+		NewWork bool
 
 		// MayResume lets the batch have any sequence if the log may have forgotten its producer, or is
 		// younger than it. Only Kafka's clients need that. ProducerIssuedAt is the metadata offset at
@@ -62,6 +65,9 @@ type (
 
 		// Reason may say what fills the disk. It is set only with DiskFull.
 		Reason string
+		// TransactionBytes tells the sender of a transactional batch how much output the free space allows in
+		// one transaction. It is 0 if the broker sets no limit.
+		TransactionBytes int64
 	}
 
 	// ReadRequest fetches committed records from partitions that have the same leader. The broker

@@ -7,7 +7,8 @@ import "slices"
 // so it must have learned it as a follower.
 //
 // The caller repeats the call until it returns true. Records that are appended after the first call
-// are not awaited. From then on, the leader rejects writes with AcksAll if its successor would.
+// are not awaited. From then on, the leader rejects all writes if its successor would be below MinISR,
+// because one uncommitted record would keep that successor from being [Leader.Authoritative].
 func (l *Leader) PrepareHandover() (ready bool) {
 	if l.handoverEnd == nil {
 		l.handoverEnd = new(l.logEnd)

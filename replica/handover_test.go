@@ -63,22 +63,24 @@ func TestPrepareHandoverForgetsHighWatermarkOfRestartedFollower(t *testing.T) {
 	require.False(t, l.PrepareHandover())
 }
 
-func TestPrepareHandoverRejectsOnlyWritesThatSuccessorWouldReject(t *testing.T) {
+func TestPrepareHandoverRejectsWritesOnlyIfSuccessorIsBelowMinISR(t *testing.T) {
 	for name, tt := range map[string]struct {
-		isr    brokerIDs
-		minISR int
-		want   partition.Code
+		isr               brokerIDs
+		minISR            int
+		want              partition.Code
+		wantForWeakerAcks partition.Code
 	}{
-		"above MinISR": {brokerIDs{1, 2, 3}, 2, partition.OK},
-		"at MinISR":    {brokerIDs{1, 2}, 2, partition.NotEnoughReplicas},
-		"no successor": {brokerIDs{1}, 1, partition.OK},
+		"above MinISR": {brokerIDs{1, 2, 3}, 2, partition.OK, partition.OK},
+		"at MinISR":    {brokerIDs{1, 2}, 2, partition.NotEnoughReplicas, partition.NotLeader},
+		"no successor": {brokerIDs{1}, 1, partition.OK, partition.OK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newHandoverLeader(tt.isr, tt.minISR)
 			require.Equal(t, partition.OK, l.CanAppend(partition.AcksAll))
 			l.PrepareHandover()
 			require.Equal(t, tt.want, l.CanAppend(partition.AcksAll))
-			require.Equal(t, partition.OK, l.CanAppend(partition.AcksLeader))
+			require.Equal(t, tt.wantForWeakerAcks, l.CanAppend(partition.AcksLeader))
+			require.Equal(t, tt.wantForWeakerAcks, l.CanAppend(partition.AcksNone))
 		})
 	}
 }

@@ -210,6 +210,9 @@ func (l *Leader) CanAppend(acks partition.Acks) partition.Code {
 	if acks == partition.AcksAll && (!l.hasMinISR() || l.handoverBlocksWrites()) {
 		return partition.NotEnoughReplicas
 	}
+	if l.handoverBlocksWrites() {
+		return partition.NotLeader // the successor will accept it, so the Kafka listener must retry acks=0
+	}
 	return partition.OK
 }
 

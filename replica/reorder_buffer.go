@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/window"
 )
 
 const (
 	// ReorderTimeout is how long an out-of-order batch may wait for its producer's preceding batch.
 	ReorderTimeout = 100 * time.Millisecond
 
-	maxOutOfOrderBatchesPerProducer = 4 // waiting batches per producer; the missing batch is in flight as well
+	maxOutOfOrderBatchesPerProducer = window.DeepLimit - 1 // the missing batch is in flight as well
 )
 
 // A ReorderBuffer holds the callers whose batch reached the leader before an earlier batch of the

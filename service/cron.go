@@ -14,12 +14,8 @@ import (
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
-const (
-	// defaultCronTimeout suits reports and cleanups, which take longer than one record's work.
-	defaultCronTimeout = time.Hour
-	// cronCommitRetention overrides GroupExpiry, because only the commit shows whether the last run has finished.
-	cronCommitRetention = 100 * 365 * 24 * time.Hour
-)
+// defaultCronTimeout suits reports and cleanups, which take longer than one record's work.
+const defaultCronTimeout = time.Hour
 
 // Cron registers a recurring job. Each slot of the schedule is enqueued once among all instances of the
 // service, and passed to fn by a handler group of the job's name, with the retries, dead letters, options
@@ -130,7 +126,7 @@ func cronTopic(name string) Topic[cron.Entry] {
 }
 
 func (a *App) cronDefaults(cfg *handle.Config) {
-	cfg.Timeout, cfg.Consumer.CommitRetention = defaultCronTimeout, cronCommitRetention
+	cfg.Timeout, cfg.Consumer.CommitRetention = defaultCronTimeout, unlimitedCommitRetention
 	// A slot is enqueued only once the group has a commit. So this skips none for a new group, and repeats
 	// none for a group that was deleted.
 	cfg.Consumer.Start = samsa.StartLatest

@@ -22,6 +22,11 @@ const (
 	// defaultSessionTimeout is how long the partitions of a killed instance stall. It fits three heartbeats
 	// at their usual interval of 3 s, and exceeds Kafka's minimum of 6 s.
 	defaultSessionTimeout = 10 * time.Second
+
+	// unlimitedCommitRetention exempts a group from GroupExpiry. An expired group would no longer hold
+	// the records of a kept topic, a process would copy its inputs again, and only the commit of a
+	// cron job shows whether its last run has finished.
+	unlimitedCommitRetention = 100 * 365 * 24 * time.Hour
 )
 
 // A HandlerOption changes the configuration of a handler, after the App has filled in its defaults: a
@@ -54,6 +59,9 @@ func Handle[T any](a *App, group string, topic Topic[T], fn func(context.Context
 	}
 	a.fail(groupPartName(group), err)
 	cfg := a.handlerConfig(group, topic.Codec.Name, nil, options)
+	if topic.HandledBy != nil {
+		cfg.Consumer.CommitRetention = cmp.Or(cfg.Consumer.CommitRetention, unlimitedCommitRetention)
+	}
 	a.needGroup(samsa.MayHandle, cfg)
 	a.registerGroup(group, func(ctx context.Context) error {
 		if !a.hasHandlerMiddleware() {

@@ -11,12 +11,14 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/internal/trim"
 )
 
-// KeepUntilHandled returns a copy of t that is a work queue: a record stays until each of the groups has committed
-// past it, however long that takes, and is deleted one to two minutes later. The name of a [Process] stands for
-// the group of its inputs. Further calls add groups. A zero Retention or RetentionBytes in Settings then means no limit.
+// KeepUntilHandled returns a copy of t that is a work queue: a record stays until each of the groups has handled it
+// and all earlier ones, however long that takes, and is deleted one to two minutes later. A job that waits in a wait
+// topic holds nothing. The name of a [Process] stands for the group of its inputs. Further calls add groups. A zero
+// Retention or RetentionBytes in Settings then means no limit.
 //
 // Any other group that reads the topic holds records too, but a consumer without a group does not. Deploy a new
 // name to all instances before its group starts. Neither a reset nor a restored database can replay deleted records.
@@ -94,6 +96,11 @@ func (a *App) startTrimming(ctx context.Context, d declaration) error {
 }
 
 func (a *App) warnOfKeptRecords(s trim.Stall) {
+	if s.Err == nil && s.Running {
+		a.logger.Warn("records kept behind an unfinished record", "topic", s.Topic, "partition", s.Partition, "offset", s.Offset, "group", s.Group,
+			"remedy", fmt.Sprintf("none if the record may take that long; otherwise see `samsa group show %s`", s.Group))
+		return
+	}
 	if s.Err == nil {
 		a.logger.Warn("records kept for a group that has not handled them", "topic", s.Topic, "group", s.Group,
 			"remedy", "start or fix the group; if it is obsolete, delete it, and remove its name from KeepUntilHandled")
@@ -101,7 +108,17 @@ func (a *App) warnOfKeptRecords(s trim.Stall) {
 	}
 	remedy := "fix the cause; the topic keeps growing until then"
 	if errors.Is(s.Err, samsa.ErrDenied) {
-		remedy = fmt.Sprintf("run `samsa acl grant PRINCIPAL %s %s`; the topic keeps growing until then", samsa.MayTrim, s.Topic)
+		remedy = a.trimmingGrant(s.Topic) + "; the topic keeps growing until then"
 	}
 	a.logger.Warn("handled records not deleted", "topic", s.Topic, "error", s.Err, "remedy", remedy)
+}
+
+// trimmingGrant says how to permit the deletion of a kept topic's records.
+func (a *App) trimmingGrant(topic string) string {
+	if !unexported.Router(a.client).IsKafka() {
+		return fmt.Sprintf("run `samsa acl grant PRINCIPAL %s %s`", samsa.MayTrim, topic)
+	}
+	const allow = "kafka-acls.sh --bootstrap-server BROKER --add --allow-principal PRINCIPAL"
+	return fmt.Sprintf("run `%[1]s --operation Describe --cluster --group '*'` and `%[1]s --operation Read --operation Delete --topic %[2]s`, "+
+		"and remove any ACL that denies those", allow, topic)
 }

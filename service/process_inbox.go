@@ -21,18 +21,13 @@ import (
 
 // This file has the parts of a process that fill its inbox, and trim it. Package service/internal/process describes the design.
 
-const (
-	inboxRetryDelay = time.Second
-
-	// inboxCommitRetention overrides GroupExpiry. A group that started over would copy its records again.
-	inboxCommitRetention = 100 * 365 * 24 * time.Hour
-)
+const inboxRetryDelay = time.Second
 
 // registerHelpers registers all parts of a process except its main group, which has the given configuration.
 func (p *processPlan) registerHelpers(main handle.Config) {
 	a := p.app
 	cfg := handle.Config{Grace: main.Grace, StopGrace: main.StopGrace, Consumer: main.Consumer, Stats: main.Stats, Logger: main.Logger, MaxOutage: main.MaxOutage}
-	cfg.Consumer.CommitRetention = cmp.Or(cfg.Consumer.CommitRetention, inboxCommitRetention)
+	cfg.Consumer.CommitRetention = cmp.Or(cfg.Consumer.CommitRetention, unlimitedCommitRetention)
 
 	inputs := cfg
 	inputs.Group = topics.InputGroup(p.name)

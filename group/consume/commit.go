@@ -184,6 +184,7 @@ func (c *Consumer) commitWithMetadata(ctx context.Context, metadata []string, co
 		for i, text := range metadata[:min(len(metadata), len(current))] {
 			req.Partitions[i].Metadata = cmp.Or(text, req.Partitions[i].Metadata)
 		}
+		c.addMissingEpochs(req.Partitions)
 		c.mu.Unlock()
 		if err != nil {
 			commitErr.Err = err
@@ -196,6 +197,7 @@ func (c *Consumer) commitWithMetadata(ctx context.Context, metadata []string, co
 			commitErr.addCause(ctx.Err())
 			return commitErr
 		}
+		c.forgetCommitted(current)
 		resp, err := c.attemptCommit(ctx, req)
 		if errors.Is(err, partition.Denied) {
 			if len(resp.Partitions) == len(current) { // the offsets of other topics may have been stored
@@ -214,6 +216,16 @@ func (c *Consumer) commitWithMetadata(ctx context.Context, metadata []string, co
 			commitErr.addCause(ErrClosed)
 			return commitErr
 		}
+	}
+}
+
+// forgetCommitted precedes a request. Until that is confirmed, the group may have either the old
+// position or the new one, so a later commit of either must be sent.
+func (c *Consumer) forgetCommitted(commits []pendingCommit) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, pc := range commits {
+		pc.partition.progress.committed = unknownOffset
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
-	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 )
 
@@ -19,12 +18,12 @@ func (c *Consumer) inspectCommit(p *partitionState, commit offsets.Commit) callb
 		}
 		return callback.Commit{}
 	}
+	if commit.IsReset() {
+		return callback.Commit{WithoutEpoch: max(int64(commit.Offset), 0)}
+	}
 	result := callback.Commit{Offset: int64(commit.Offset), Metadata: commit.Metadata}
 	if commit.Metadata != "" {
 		return result
-	}
-	if commit.Epoch == log.NoEpoch {
-		return callback.Commit{WithoutEpoch: max(int64(commit.Offset), 0)}
 	}
 	requeue, _ := c.cluster.Topics([]string{topics.RequeueTopic(c.cfg.Group)})
 	result.MayBeExternal = requeue[0].Partitions == 0

@@ -93,7 +93,7 @@ func (c *Consumer) fetchPositions(ctx context.Context, partitions []TopicPartiti
 	for i, a := range resp.Partitions {
 		positions[i] = Position{Place: partitions[i], Offset: -1, Epoch: log.NoEpoch}
 		if a.Found {
-			positions[i] = Position{partitions[i], a.Commit.Offset, max(a.Commit.Epoch, log.NoEpoch), a.Commit.Metadata}
+			positions[i] = Position{partitions[i], a.Commit.Offset, max(a.Commit.Epoch, log.NoEpoch), a.Commit.CommitterMetadata()}
 		}
 	}
 	return positions, nil

@@ -20,7 +20,7 @@ var unknownOffset = offsetEpoch{offset: -1, epoch: log.NoEpoch}
 type offsetProgress struct {
 	delivered offsetEpoch // position after the last delivered record
 	processed offsetEpoch // position after the last processed record
-	committed offsetEpoch // position that the coordinator has confirmed
+	committed offsetEpoch // position that the coordinator is known to have, or unknownOffset
 
 	startOffset         log.Offset  // offset of the last reset
 	maxDeliveredOffset  log.Offset  // highest delivered position since the last reset

@@ -112,7 +112,9 @@ func (o *TransactionalOffsets) PrepareDelivered(hasOutput bool) (txn.CommitReque
 			commits = append(commits, pendingCommit{p, at})
 		}
 	}
-	return o.prepare(commits)
+	req, err := o.prepare(commits)
+	c.addMissingEpochs(req.Partitions)
+	return req, err
 }
 
 // Pinned is a position together with the assignment under which it was taken.
@@ -153,6 +155,7 @@ func (o *TransactionalOffsets) PreparePinned(positions []Pinned) (txn.CommitRequ
 	for i := range req.Partitions {
 		req.Partitions[i].Metadata = positions[i].metadata
 	}
+	o.c.addMissingEpochs(req.Partitions)
 	return req, err
 }
 
@@ -226,6 +229,7 @@ func (o *TransactionalOffsets) Reload() {
 		if p := pc.partition; !p.removed {
 			o.awaitsRead = true
 			p.resetPosition(unknownOffset)
+			p.progress.committed = unknownOffset
 			c.countMemory(p)
 			p.hasPosition = false
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -87,4 +88,16 @@ func (c *Consumer) commitEpoch(pc pendingCommit) log.Epoch {
 		return 0
 	}
 	return log.NoEpoch
+}
+
+// addMissingEpochs completes commits in place. A position that Start or Seek has set has no epoch until
+// a record is read there.
+func (c *Consumer) addMissingEpochs(commits []offsets.PartitionCommit) {
+	source, ok := c.cluster.(optional.EpochSource)
+	if !ok {
+		return
+	}
+	for i, p := range commits {
+		commits[i] = source.WithEpoch(c.cfg.Group, p)
+	}
 }

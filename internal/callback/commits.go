@@ -12,7 +12,7 @@ type Commit struct {
 	// is then a plain consumer's, or that of a consumer with ExternalOffsets of release 0.2.0.
 	MayBeExternal bool
 
-	// WithoutEpoch is the offset of a commit that has neither metadata nor a leader epoch. That is a
+	// WithoutEpoch is the offset of a commit that was made without metadata and epoch. That is a
 	// reset, or the commit of some Kafka clients. The other fields are then zero.
 	WithoutEpoch int64
 }

@@ -31,11 +31,9 @@ func (r *Router) Subscriptions(ctx context.Context) ([]Subscription, error) {
 	})
 	all := make([]Subscription, len(names))
 	parallel.ForEach(len(names), parallel.MaxRequests, func(i int) {
-		info, err := r.DescribeGroup(ctx, names[i])
+		info, err := r.DescribeReader(ctx, names[i])
 		all[i] = Subscription{Group: names[i], Topics: r.topicsOf(info)}
-		// On Apache Kafka, a share group is listed, but unknown to the requests that describe groups.
-		deleted := errors.Is(err, partition.UnknownGroup) && !r.IsKafka()
-		if err != nil && !deleted {
+		if err != nil && !errors.Is(err, partition.UnknownGroup) {
 			all[i].Err = fmt.Errorf("group %q: %w", names[i], err)
 		}
 	})

@@ -74,6 +74,12 @@ func (r *Router) visibility() visibility {
 // IsHidden reports whether a topic exists, but the client may not describe it.
 func (r *Router) IsHidden(topic partition.UUID) bool { return r.visibility().hidden.Contains(topic) }
 
+// IsFingerprintHidden is [Router.IsHidden] for the fingerprint with which a handler's commit names
+// its wait topic.
+func (r *Router) IsFingerprintHidden(fingerprint uint32) bool {
+	return r.visibility().hidden.ContainsPrefix(fingerprint)
+}
+
 // CheckNoTopicHidden returns a denial if the view omits a topic. It is for work that needs all topics.
 func (r *Router) CheckNoTopicHidden() error {
 	if n := len(r.visibility().hidden); n > 0 {

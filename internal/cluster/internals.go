@@ -21,8 +21,10 @@ type RootFuncs struct {
 	ValidateRecord     func(ctx context.Context, producer, record any) error
 	SendBounded        func(ctx context.Context, producer, record any, done func(error))
 	StoreInTransaction func(tx, records any) error
+	ResetPosition      func(ctx context.Context, p, start any) (any, error)
 
 	NewMemberTransactor func(client, cfg any) (transactor any, _ error)
+	MaxTransactionBytes func(transactor any) int
 }
 
 // Root is set while the root package is initialized, and never changes afterwards.

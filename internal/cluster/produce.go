@@ -132,7 +132,7 @@ func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) 
 		return produce.Topic{}, err
 	}
 	r.setTopicMissing(name, false)
-	return producerTopic(t)
+	return r.producerTopic(t)
 }
 
 // CachedTopic is like [Router.Topic], but consults only the view and never waits. Producers use it
@@ -145,7 +145,7 @@ func (r *Router) CachedTopic(name string) (produce.Topic, error) {
 	if !ok {
 		return produce.Topic{}, partition.UnknownTopic
 	}
-	return producerTopic(t)
+	return r.producerTopic(t)
 }
 
 // CachedTopicConfig returns the configuration of a topic in the view. Producers use it to check
@@ -158,11 +158,12 @@ func (r *Router) CachedTopicConfig(id partition.UUID) (partition.TopicConfig, bo
 // Outdated returns a flag that is set at the next change of the view.
 func (r *Router) Outdated() *atomic.Bool { return r.View.Outdated() }
 
-func producerTopic(t partition.Topic) (produce.Topic, error) {
+func (r *Router) producerTopic(t partition.Topic) (produce.Topic, error) {
 	maxBatchBytes := cmp.Or(t.Config.MaxBatchBytes, -1) // zero for a Kafka topic whose configs the client may not read
 	return produce.Topic{
 		ID: t.ID, Partitions: len(t.Partitions), MaxBatchBytes: maxBatchBytes, Keyed: t.Config.Compact, KeyHash: t.Config.KeyHash,
 		KeyHistory:      t.Config.KeyHistory,
+		DeepWindow:      t.Config.KeyHistory && r.MetadataLevel() >= partition.LevelOfDeepWindows,
 		TimestampLimits: partition.TimestampLimitsOf(t.Config),
 	}, t.Config.KeyHash.Check()
 }

@@ -3,6 +3,7 @@ package delta
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -30,6 +31,16 @@ func (h HiddenTopics) Add(topic partition.UUID) { h[digestOf(topic)] = true }
 
 // Contains reports whether the set has a topic.
 func (h HiddenTopics) Contains(topic partition.UUID) bool { return len(h) > 0 && h[digestOf(topic)] }
+
+// ContainsPrefix reports whether the SHA-256 of a topic's ID begins with prefix, in big-endian order.
+func (h HiddenTopics) ContainsPrefix(prefix uint32) bool {
+	for digest := range h {
+		if binary.BigEndian.Uint32(digest[:]) == prefix {
+			return true
+		}
+	}
+	return false
+}
 
 // Encode returns the Frame.Data that carries h.
 func (h HiddenTopics) Encode() [][]byte {

@@ -27,8 +27,14 @@ func HasReadAhead(metadata string) bool {
 // A handler's commit stays behind the jobs that have a copy in its wait topic, but those count only if
 // that topic has been lost. waitTopicID is its present ID, or zero.
 func FirstNeededOffset(metadata string, committed log.Offset, waitTopicID [16]byte) log.Offset {
+	return FirstNeededOffsetFunc(metadata, committed, func(fingerprint uint32) bool { return fingerprint == Fingerprint(waitTopicID) })
+}
+
+// FirstNeededOffsetFunc is like [FirstNeededOffset], for a caller that may not know the wait topic's ID.
+// waitTopicExists gets the [Fingerprint] of the topic that has the jobs.
+func FirstNeededOffsetFunc(metadata string, committed log.Offset, waitTopicExists func(fingerprint uint32) bool) log.Offset {
 	s, ok := Parse(metadata, committed)
-	if !ok || s.Checkpoint == nil || s.Checkpoint.Log != Fingerprint(waitTopicID) {
+	if !ok || s.Checkpoint == nil || !waitTopicExists(s.Checkpoint.Log) {
 		return committed
 	}
 	return s.WithoutJobs().FirstUnfinishedOffset()

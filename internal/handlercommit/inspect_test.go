@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/log"
+
 	"github.com/samsalog/samsa/internal/topics/deadletter"
 )
 
@@ -74,4 +76,19 @@ func TestHasReadAheadComparesNextOffsetWithCommit(t *testing.T) {
 	require.False(t, HasReadAhead(s.Encode(701)))
 	require.False(t, HasReadAhead("x1AQAB"))
 	require.False(t, HasReadAhead("h1"))
+}
+
+func TestFirstNeededOffsetPassesOnlyJobsWithACopy(t *testing.T) {
+	waitTopic, other := [16]byte{1}, [16]byte{2}
+	inMemory := State{NextOffset: 9, CommittedAt: time.UnixMilli(1), Unfinished: []Record{{Offset: 2}, {Offset: 6}}}
+	storedBefore := func(offset log.Offset) string {
+		s := inMemory
+		s.Checkpoint = &Checkpoint{Log: Fingerprint(waitTopic), StoredBefore: offset}
+		return s.Encode(2)
+	}
+	require.EqualValues(t, 2, FirstNeededOffset("another program's", 2, waitTopic))
+	require.EqualValues(t, 2, FirstNeededOffset(inMemory.Encode(2), 2, waitTopic))
+	require.EqualValues(t, 2, FirstNeededOffset(storedBefore(7), 2, other))
+	require.EqualValues(t, 6, FirstNeededOffset(storedBefore(6), 2, waitTopic))
+	require.EqualValues(t, 9, FirstNeededOffset(storedBefore(7), 2, waitTopic))
 }

@@ -55,11 +55,33 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 	c.clearStaleCommits(ctx, req.Group, offsets.MemberEpoch(req.Generation), commits)
 	if len(commits) > 0 {
 		c.listener.encodeNegativeCommits(ctx, commits)
+		if offsets.MemberEpoch(req.Generation) <= offsets.NoMember {
+			c.listener.encodeResets(ctx, req.Group, commits)
+		}
 		for i, code := range c.listener.groups.Commit(ctx, req, commits) {
 			*results[i] = code
 		}
 	}
 	return resp
+}
+
+// encodeResets adds the leader epoch to a tool's commits, in place. It leaves those with metadata
+// unchanged, because [decodeReset] could not restore them.
+func (l *Listener) encodeResets(ctx context.Context, group string, commits []offsets.PartitionCommit) {
+	for i, completed := range l.router.WithEpochs(ctx, group, commits) {
+		if commits[i].Metadata == "" {
+			commits[i] = completed
+		}
+	}
+}
+
+// decodeReset returns a stored commit as it was made.
+func decodeReset(c offsets.Commit) offsets.Commit {
+	if c.Metadata == offsets.ResetMetadata {
+		c.Epoch = log.NoEpoch
+		c.Metadata = ""
+	}
+	return c
 }
 
 // newPartitionCommit converts the commit for partition n of a topic whose lookup has returned

@@ -83,7 +83,7 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, whole *kmsg.OffsetFetchReq
 	}
 	commits := make(map[partition.ID]offsets.Commit, len(found))
 	for _, p := range found {
-		commits[p.ID] = decodeNegativeCommit(p.Commit)
+		commits[p.ID] = decodeReset(decodeNegativeCommit(p.Commit))
 	}
 	unstable := make(map[partition.ID]bool, len(result.Pending))
 	for _, id := range result.Pending {

@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -88,6 +89,12 @@ type PositionValidator interface {
 	// ValidateOffset returns where a reader continues that had reached offset in a leader epoch: at
 	// offset, or at the first offset that the partition has lost since, if that is lower.
 	ValidateOffset(ctx context.Context, topic string, id partition.ID, offset log.Offset, epoch log.Epoch) (log.Offset, error)
+}
+
+// An EpochSource is a consume.Cluster that completes commits without a leader epoch.
+type EpochSource interface {
+	// WithEpoch returns a group's commit with the partition's current leader epoch, if it has none.
+	WithEpoch(group string, p offsets.PartitionCommit) offsets.PartitionCommit
 }
 
 // ReadPermissions is a consume.Cluster whose metadata may hide topics.

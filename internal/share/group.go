@@ -257,7 +257,7 @@ func (g *Group) Reset(r *Request) Response {
 	g.advanceEpoch()
 	for _, o := range r.Offsets {
 		if r.Op == SetOffsets && o.Offset >= 0 {
-			g.setPosition(o.ID, o.Offset, log.NoEpoch)
+			g.setPosition(o.ID, o.Offset, r.LeaderEpochs[o.ID])
 		} else if g.partitions[o.ID] != nil {
 			g.LoadPosition(o.ID, nil)
 			g.host.WritePosition(offsets.PartitionCommit{ID: o.ID, Offset: -1})

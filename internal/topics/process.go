@@ -17,6 +17,11 @@ func TimerTopic(process string) string { return hashedName(process, timerSuffix,
 // InputGroup returns the name of the group that reads the inputs of a process.
 func InputGroup(process string) string { return process + inputSuffix }
 
+// CutInputGroup is the inverse of [InputGroup]. The process need not exist.
+func CutInputGroup(group string) (process string, ok bool) {
+	return strings.CutSuffix(group, inputSuffix)
+}
+
 // TimerGroup returns the name of the group that reads the [TimerTopic] of a process.
 func TimerGroup(process string) string { return process + timerSuffix }
 

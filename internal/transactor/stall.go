@@ -168,17 +168,23 @@ func (tx *Tx) abortEarly(reason error, unjoined *[]txn.Participant) {
 // A Cluster is the [produce.Cluster] of a transactor's producer. It reports each attempt to the running transaction.
 type Cluster struct {
 	*cluster.Router
+	NewWork bool // see [partition.ProduceRequest.NewWork]
+
 	running atomic.Pointer[Tx]
 }
 
 // Produce implements [produce.Cluster].
 func (c *Cluster) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error) {
+	req.NewWork = c.NewWork
 	tx := c.running.Load()
 	if tx == nil { // the attempt has outlived its transaction
 		return c.Router.Produce(ctx, req, batch)
 	}
 	tx.beginRequest(req.ID)
 	resp, err := c.Router.Produce(ctx, req, batch)
+	if err == nil {
+		tx.recordSizeLimit(resp)
+	}
 	code := attemptCode(resp.Code, err)
 	tx.endRequest(req.ID, code, !errors.Is(err, produce.ErrNotSent) && (code == partition.OK || code.OutcomeUnknown()))
 	return resp, err

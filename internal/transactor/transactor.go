@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
@@ -57,7 +58,8 @@ type Transactor struct {
 	cancel context.CancelFunc
 	busy   chan struct{} // capacity 1; held by the running call
 
-	ownedByMember bool // see rule T18 of package txn
+	ownedByMember bool         // see rule T18 of package txn
+	maxBytes      atomic.Int64 // see MaxBytes
 
 	mu     sync.Mutex // guards closed
 	closed bool

@@ -27,6 +27,7 @@ type Tx struct {
 	overrun  overrunWatch
 	joins    deferredJoins
 	stalls   stallWatch
+	size     sizeLimit
 	unmarked []partition.ID // see Transactor
 
 	mu        sync.Mutex // guards the fields below until the calls have ended

@@ -47,6 +47,9 @@ func NewHandlerConsumer(c *samsa.Client, cfg samsa.ConsumerConfig, memberSuffix 
 	return consumer.(*samsa.Consumer), err
 }
 
+// MaxTransactionBytes returns the output for which the brokers have space in the next transaction of t.
+func MaxTransactionBytes(t *samsa.Transactor) int { return cluster.Root.MaxTransactionBytes(t) }
+
 // NewMemberTransactor is like [samsa.Client.NewTransactor], but an open transaction is aborted as soon as the
 // member of cfg.Consumer is removed, or the client's broker is fenced. The caller must repeat aborted transactions.
 // cfg must have a Consumer, and no ID.
@@ -66,4 +69,10 @@ func ValidateRecord(ctx context.Context, p *samsa.Producer, rec *samsa.Record) e
 // StoreInTransaction sends recs in tx, waits until they are stored, and sets their positions.
 func StoreInTransaction(tx *samsa.Tx, recs []samsa.Record) error {
 	return cluster.Root.StoreInTransaction(tx, recs)
+}
+
+// ResetPosition is like [samsa.Group.Positions] for one partition, so it waits for no other leader.
+func ResetPosition(ctx context.Context, p *samsa.Partition, start samsa.Start) (samsa.Position, error) {
+	pos, err := cluster.Root.ResetPosition(ctx, p, start)
+	return pos.(samsa.Position), err
 }

@@ -23,7 +23,7 @@ type sendAttempt struct {
 	failedEarly bool // the leader was unreachable or responded with an error, before any timeout
 }
 
-// A pipelinedAttempt is the first attempt of a batch that is sent while older batches are in
+// A pipelinedAttempt is an attempt of a batch that is sent while older batches are in
 // flight. It is reused for later batches.
 type pipelinedAttempt struct {
 	sendAttempt
@@ -157,11 +157,40 @@ func (q *partitionQueue) nextBatchToPipeline() *batch {
 	} else {
 		b.pipelinedAttempt = &pipelinedAttempt{contextCache: attemptContextCache{parent: q.producer.ctx}, done: make(chan struct{}, 1)}
 	}
-	b.pipelinedAttempt.sendAttempt = sendAttempt{timeout: min(q.attemptTimeoutLocked(b), time.Until(b.deadline))}
+	q.preparePipelinedAttempt(b)
 	return b
 }
 
-// sendPipelinedBatch makes the single attempt that a batch gets before it is the oldest.
+// preparePipelinedAttempt requires mu.
+func (q *partitionQueue) preparePipelinedAttempt(b *batch) {
+	b.pipelinedAttempt.sendAttempt = sendAttempt{timeout: min(q.attemptTimeoutLocked(b), time.Until(b.deadline))}
+}
+
+// pipelineFailedBatches gives the later batches of a deep window another attempt, after the retry of the oldest
+// has succeeded. One round trip for each would use up their delivery timeout. Only the sender may call it.
+func (q *partitionQueue) pipelineFailedBatches() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.inFlight) <= window.Limit || !q.canPipeline {
+		return
+	}
+	now := q.producer.clock.now()
+	for _, b := range q.inFlight[1:] {
+		a := b.pipelinedAttempt
+		if a == nil || len(a.done) == 0 {
+			continue
+		}
+		<-a.done
+		if a.resultClass != window.Retry || q.abandonReason(now, b) != nil {
+			a.done <- struct{}{} // for sendWithRetries
+			continue
+		}
+		q.preparePipelinedAttempt(b)
+		go q.sendPipelinedBatch(b)
+	}
+}
+
+// sendPipelinedBatch makes an attempt for a batch that is not the oldest yet.
 func (q *partitionQueue) sendPipelinedBatch(b *batch) {
 	stack.Grow()
 	q.runSendAttempt(&b.pipelinedAttempt.contextCache, b, &b.pipelinedAttempt.sendAttempt)

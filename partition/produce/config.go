@@ -12,6 +12,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
+const defaultBatchBytes = 512 << 10
+
 // A Config configures a producer. The zero value is valid: the producer waits for all in-sync
 // replicas, and does not linger to fill a batch.
 type Config struct {
@@ -98,7 +100,7 @@ func (c Config) producerIDSource() func() int64 {
 
 func (c Config) withDefaults() Config {
 	if c.BatchBytes == 0 {
-		c.BatchBytes = 512 << 10
+		c.BatchBytes = defaultBatchBytes
 	}
 	if c.BufferBytes == 0 {
 		c.BufferBytes = 32 << 20

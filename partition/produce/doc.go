@@ -31,7 +31,8 @@
 //
 // A batch is dispatched when the previous batches have completed or, on an idle partition, when
 // Linger has passed, so batches grow under load. A full batch is dispatched immediately, pipelined
-// with up to four others, if the link is fast enough.
+// with up to four others, if the link is fast enough. A topic with KeyHistory has small batches, and up to
+// 80 in flight.
 //
 // While many calls of [Producer.SendSync] are waiting, the sender yields the processor before it
 // dispatches a batch, so that goroutines that are already runnable can add their records.

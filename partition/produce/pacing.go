@@ -31,7 +31,7 @@ const maxTransactionBacklog = time.Second
 // noteTransactionBacklog ends the small batches for the rest of b's transaction if the sealed ones need
 // more than maxTransactionBacklog at b's round trip. The caller holds mu.
 func (q *partitionQueue) noteTransactionBacklog(b *batch, roundTrip time.Duration) {
-	rounds := time.Duration(len(q.sealedBatches) / window.Limit)
+	rounds := time.Duration(len(q.sealedBatches) / q.maxWindow())
 	if rounds*roundTrip > maxTransactionBacklog {
 		q.backloggedTransaction = b.transaction
 	}
@@ -75,8 +75,29 @@ func (q *partitionQueue) recordAck(now time.Time, b *batch, took time.Duration) 
 	}
 	q.sizeAndTimeoutTuner.Arrived(size, took)
 	q.lastAck = now
-	q.noteTransactionBacklog(b, q.lastRoundTrip.took)
 	q.canPipeline = !q.sizeAndTimeoutTuner.Slow() && 4*window.Limit*took <= q.sizeAndTimeoutTuner.Limit()
+	q.adaptWindow()
+	q.noteTransactionBacklog(b, q.lastRoundTrip.took)
+}
+
+// adaptWindow moves the limit on the batches in flight by one after an acknowledgement. Under a backlog, the limit
+// thus doubles with each round trip, until the batches queue on the link for too long. The caller holds mu.
+func (q *partitionQueue) adaptWindow() {
+	limit := q.inFlightWindow.Limit()
+	if q.canPipeline && len(q.sealedBatches) > 0 {
+		limit++
+	} else {
+		limit--
+	}
+	q.inFlightWindow.SetLimit(min(limit, q.maxWindow()))
+}
+
+// maxWindow returns the number of small batches that have as many bytes as an ordinary window. The caller holds mu.
+func (q *partitionQueue) maxWindow() int {
+	if !q.topic.hasDeepWindow.Load() || !q.canPipeline {
+		return window.Limit
+	}
+	return min(max(window.Limit*defaultBatchBytes/q.batchSizeLimit(), window.Limit), window.DeepLimit)
 }
 
 // A deliverySpeed classifies a written batch by the part of its delivery timeout that it has used.

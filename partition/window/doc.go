@@ -10,9 +10,9 @@
 //   - A producer picks a random producer ID for each partition. It therefore needs no initial
 //     request, and a failure in one partition never renumbers the batches of another.
 //   - At most [Limit] batches are in flight, because a log remembers only the last [Limit] batches
-//     of each producer. Their results are reported in order.
+//     of each producer; see [DeepLimit] for the exception. Their results are reported in order.
 //   - Only the oldest batch is retried. Each later batch gets one pipelined attempt; if that fails,
-//     the batch waits until it is the oldest.
+//     the batch waits until it is the oldest, or in a deep window until a retry has succeeded.
 //   - A batch gets a new BatchID only if it was certainly never written. An attempt without a
 //     response may still write the batch, so the batch then either keeps its BatchID or fails with
 //     an unknown outcome.

@@ -8,8 +8,12 @@ import (
 )
 
 const (
-	// Limit is the maximum number of batches in flight to one partition.
+	// Limit is the number of batches in flight to one partition whose repetition every leader detects.
 	Limit = 5
+
+	// DeepLimit applies instead to the small batches of a topic with KeyHistory, from
+	// [partition.LevelOfDeepWindows] on. Its leaders search their logs for the older batches.
+	DeepLimit = 80
 
 	// producerIDIdleTimeout is the idle time after which the window picks a new producer ID. It is
 	// far shorter than the time after which a log expires a producer's state.
@@ -23,6 +27,7 @@ type Window struct {
 	lastBatchAddedAt time.Time // when the most recent batch was added
 	inFlightBatches  []*Flight // oldest first
 	lastBatchToDrain *Flight   // newest batch at the last failure; if set, no batch may be added
+	limit            int       // see SetLimit
 	transactional    bool      // the producer ID and epoch are given; see UseIdentity
 }
 
@@ -67,9 +72,15 @@ const (
 // Next returns the ID that the next batch is expected to get.
 func (w *Window) Next() BatchID { return w.nextBatchID }
 
+// Limit returns the number of batches that may be in flight.
+func (w *Window) Limit() int { return max(w.limit, Limit) }
+
+// SetLimit changes that number, within the range from [Limit] to [DeepLimit]. Batches in flight are not affected.
+func (w *Window) SetLimit(n int) { w.limit = min(n, DeepLimit) }
+
 // CanSend reports whether another batch may be sent in addition to those in flight.
 func (w *Window) CanSend() bool {
-	return len(w.inFlightBatches) == 0 || w.newProducerID != nil && len(w.inFlightBatches) < Limit && w.lastBatchToDrain == nil
+	return len(w.inFlightBatches) == 0 || w.newProducerID != nil && len(w.inFlightBatches) < w.Limit() && w.lastBatchToDrain == nil
 }
 
 // Add registers f as a new in-flight batch of count records, and assigns its ID.

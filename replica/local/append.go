@@ -20,9 +20,30 @@ type Appended struct {
 	Known      bool // the batch is a duplicate of an earlier attempt, so nothing was appended
 }
 
-// A spaceChecker is a [Host] that may deny a producer's batch disk space that the log would grant.
+// A spaceChecker is a [Host] that may deny a producer's batch disk space that the log would grant. A claim
+// lasts until the batch has been appended.
 type spaceChecker interface {
-	CheckSpace(b log.Batch) error
+	ClaimSpace(p *Producer, b log.Batch) (claimed int, err error)
+	ReleaseSpace(claimed int)
+}
+
+// ErrFollowerFull means that a leader refuses a batch for lack of space on a follower.
+var ErrFollowerFull = errors.New("the disk of a follower is full")
+
+// withSpace calls write, unless the host denies b, the batch of p, the disk space.
+func (c *Replica) withSpace(p *Producer, b log.Batch, write func() error) error {
+	h, ok := c.host.(spaceChecker)
+	if !ok {
+		return write()
+	}
+	claimed, err := h.ClaimSpace(p, b)
+	if err != nil {
+		return err
+	}
+	if claimed > 0 {
+		defer h.ReleaseSpace(claimed)
+	}
+	return write()
 }
 
 // Append appends a producer's batch idempotently. The replica must be the leader. If the log
@@ -36,18 +57,19 @@ func (c *Replica) appendFor(p *Producer, b log.Batch) (Appended, error) {
 		return Appended{}, fmt.Errorf("%w: %d bytes", log.ErrTooLarge, len(b))
 	}
 	first, known, err := c.Log.CheckProducer(b)
-	if err != nil && !p.Unsequenced && !c.resumesProducer(p, err) {
+	if errors.Is(err, log.ErrOutOfSequence) && !p.Unsequenced && c.KeyPlacement() != nil { // see window.DeepLimit
+		first, known = c.Log.FindOriginal(b)
+	}
+	if err != nil && !known && !p.Unsequenced && !c.resumesProducer(p, err) {
 		return Appended{}, err
 	}
 	if known {
 		return Appended{First: first, End: first + log.Offset(b.Count()), Known: true}, nil
 	}
-	if h, ok := c.host.(spaceChecker); ok {
-		if err := h.CheckSpace(b); err != nil {
-			return Appended{}, err
-		}
-	}
-	first, err = c.Log.Append(c.Leader.Epoch(), b)
+	err = c.withSpace(p, b, func() (err error) {
+		first, err = c.Log.Append(c.Leader.Epoch(), b)
+		return err
+	})
 	return Appended{First: first, End: c.Log.End()}, err
 }
 

@@ -133,6 +133,8 @@ func (q *Request) logReader(p *Part) logReader {
 		return log.MeteredReader.ReadBacklog
 	case q.Follower != partition.NoBroker && p.Max > catchup.UsualPartitionBytes:
 		return readWithinSegment
+	case q.Follower != partition.NoBroker && p.Copy.KeyPlacement() != nil: // small batches stand in for large ones
+		return log.MeteredReader.ReadBacklog
 	}
 	return log.MeteredReader.Read
 }

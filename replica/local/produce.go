@@ -1,6 +1,7 @@
 package local
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"time"
@@ -32,6 +33,9 @@ type Producer struct {
 	// Transaction is the transactional ID of the request, and DeferJoin its flag (rule T12 of package txn).
 	Transaction string
 	DeferJoin   bool
+	// NewWork is the flag of the request. Buffered means that the log has agreed to append without a disk call.
+	NewWork  bool
+	Buffered bool
 	// EndsEpoch and UntilReadable are those of a marker's txn.MarkRequest.
 	EndsEpoch     bool
 	UntilReadable bool
@@ -111,6 +115,9 @@ func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 
 // handleAppendError reacts to a failed or full disk, and returns the code for the producer.
 func (c *Replica) handleAppendError(err error) partition.Code {
+	if errors.Is(err, ErrFollowerFull) {
+		return partition.DiskFull
+	}
 	code := replica.WriteCode(err)
 	switch code {
 	case partition.StorageFailed:

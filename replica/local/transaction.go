@@ -98,7 +98,7 @@ func (c *Replica) admitTransactionalBatch(now time.Time, p *Producer) partition.
 		return partition.OK
 	case p.Join == Join{}:
 		// Each Join writes to the coordinator's log, so retries would use up the space for verdicts.
-		if err := c.Log.CheckSpace(b); err != nil {
+		if err := c.withSpace(p, b, func() error { return c.Log.CheckSpace(b) }); err != nil {
 			return c.handleAppendError(err)
 		}
 		p.NeedsJoin = true

@@ -23,6 +23,7 @@ type Member struct {
 	stopping         bool
 	diskStalled      bool
 	diskFull         bool
+	needed           bool      // see SetNeeded
 	lastDiskFullAt   time.Time // when a write last failed because the disk was full
 
 	duplicateIDSince    time.Time // when the controller first rejected the broker ID as a duplicate; zero if it has not
@@ -69,7 +70,7 @@ func (m *Member) Duplicate() bool { return !m.duplicateIDSince.IsZero() }
 func (m *Member) Heartbeat(applied log.Offset) control.HeartbeatRequest {
 	return control.HeartbeatRequest{
 		Level: partition.NewestLevel, Broker: m.self, Epoch: m.epoch, Applied: applied,
-		WantStop: m.stopping, Full: m.diskFull || m.diskStalled,
+		WantStop: m.stopping, Full: m.diskFull && !m.needed || m.diskStalled,
 	}
 }
 
@@ -125,6 +126,17 @@ func (m *Member) MarkDiskFull(now time.Time) (changed bool) {
 	return changed
 }
 
+// DiskFull reports whether the disk is marked full.
+func (m *Member) DiskFull() bool { return m.diskFull }
+
+// SetNeeded sets whether a partition is below its MinISR without this broker. Heartbeats then omit the full
+// mark, because a full broker may not join an ISR, and deleting records needs MinISR too.
+func (m *Member) SetNeeded(needed bool) (changed bool) {
+	changed = needed != m.needed
+	m.needed = needed
+	return changed
+}
+
 // DiskFullCooldownElapsed reports whether the disk is marked full but no write has failed for the cooldown
 // period. The cooldown keeps a few freed bytes from moving leadership back and forth.
 func (m *Member) DiskFullCooldownElapsed(now time.Time) bool {
@@ -135,7 +147,9 @@ func (m *Member) DiskFullCooldownElapsed(now time.Time) bool {
 // [Member.DiskFullCooldownElapsed] is true.
 func (m *Member) ClearDiskFull(now time.Time) (changed bool) {
 	changed = m.DiskFullCooldownElapsed(now)
-	m.diskFull = m.diskFull && !changed
+	if changed {
+		m.diskFull, m.needed = false, false
+	}
 	return changed
 }
 

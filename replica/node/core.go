@@ -37,9 +37,10 @@ type sharedNodeState struct {
 	diskFailed  atomic.Bool  // the controller should fence this broker at once
 	brokerEpoch atomic.Int64 // this incarnation's broker epoch; 0 until it is registered
 
-	syncsAreSlow  func() bool        // see journal.Journal.SlowDisk
-	diskLatency   *latencyTrackingFS // nil for an in-memory file system
-	keptFreeBytes int64              // reservedDiskBytes, or less in a small directory
+	syncsAreSlow      func() bool        // see journal.Journal.SlowDisk
+	diskLatency       *latencyTrackingFS // nil for an in-memory file system
+	keptFreeBytes     int64              // see limits.KeptFree
+	handlerSpaceBytes int64              // see limits.HandlerSpace
 
 	removals     *removal.Queue // nil if files are removed at once
 	slowRemovals atomic.Value   // the removals' Idle channel for which awaitQuickRemovals last timed out

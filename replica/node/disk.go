@@ -10,10 +10,6 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-// reservedDiskBytes is the free space that records may not use, so that a full disk still has space for
-// metadata, checkpoints and a clean shutdown. If another program takes it, the reserve file remains.
-const reservedDiskBytes = 32 << 20
-
 func partitionDirName(topic string, p partition.PartitionID) string {
 	return fmt.Sprintf("%s-%d", topic, p)
 }
@@ -53,14 +49,13 @@ func (n *Node) logConfig(t partition.TopicConfig) log.Config {
 	c := log.Config{
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch,
 		Memory: n.tailCache, Flushes: n.flushLimit, Files: n.fileLimit, Space: n.diskSpace,
-		// Retention stops at an open transaction, so its coordinator must be able to store the verdict.
-		UseReservedDiskSpace: t.Name == control.OffsetsTopic || isWaitTopic(&t) || isDeadLetterTopic(&t) || isCronTopic(&t),
+		UseReservedDiskSpace: usesReservedSpace(&t),
 	}
 	if n.cfg.InMemory {
 		c.ZerosAhead = -1
 		c.SegmentBytes = min(c.SegmentBytes, n.eviction.maxSegmentBytes)
 		if t.Name == control.OffsetsTopic {
-			c.Space = nil // see checkMemory
+			c.Space = nil // see checkMemoryForCommit
 		}
 	} else if n.cfg.DiskLimit > 0 { // space is freed in whole segments, and compaction copies one
 		c.SegmentBytes = min(c.SegmentBytes, n.cfg.DiskLimit/32)

@@ -1,13 +1,16 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 )
 
-// A broker considers its disk full as soon as one record does not fit. It notifies the controller,
-// which moves leadership to other brokers and lets them commit without this one where possible.
+// A broker considers its disk full as soon as one record does not fit, or it has followed a leader into the
+// handlers' space. It notifies the controller, which moves leadership to other brokers and lets them commit
+// without this one where possible.
 
 // markDiskFull records that a record or a new replica did not fit on the disk.
 func (m *brokerMembership) markDiskFull() {
@@ -30,23 +33,47 @@ const (
 func (m *brokerMembership) checkDiskSpaceFreed() (full bool) {
 	now := time.Now()
 	m.mu.RLock()
-	noRecentFailure, full := m.status.DiskFullCooldownElapsed(now), m.status.Heartbeat(0).Full
+	noRecentFailure, full := m.status.DiskFullCooldownElapsed(now), m.status.DiskFull()
 	settled := m.status.DiskFullCooldownElapsed(now.Add(-tightDiskCooldown))
+	isNeeded := full && m.isNeededForMinISR()
 	m.mu.RUnlock()
+	if full {
+		m.updateStatus(func() bool { return m.status.SetNeeded(isNeeded) })
+	}
 	freed := noRecentFailure && m.diskSpace.Ample() || settled && m.hasSpaceForRecords()
 	if freed && m.updateStatus(func() bool { return m.status.ClearDiskFull(now) }) {
 		m.logger.Info("disk space freed", "broker", m.self, "dir", m.cfg.Dir)
 	}
-	return full
+	return full || m.diskStalled.isSet()
 }
 
 func (m *brokerMembership) hasSpaceForRecords() bool {
-	disk, ok := m.cfg.FS.(log.Roomer)
-	if !ok {
-		return true
+	usable, err := m.diskSpace.Usable()
+	return err == nil && usable >= minUsableDiskBytes
+}
+
+// isNeededForMinISR reports whether a partition lacks this broker's replica to commit. The caller must hold mu.
+func (m *brokerMembership) isNeededForMinISR() bool {
+	for id, s := range m.table.All() {
+		isOutside := slices.Contains(s.Replicas, m.self) && !slices.Contains(s.ISR, m.self)
+		if isOutside && s.Leader != partition.NoBroker && len(s.ISR) < m.table.MinISR(id) {
+			return true
+		}
 	}
-	free, err := disk.Room(m.cfg.Dir)
-	return err == nil && free-m.keptFreeBytes >= minUsableDiskBytes
+	return false
+}
+
+// noteFollowerAppend marks the disk as full if records from a leader have reached the handlers' space.
+func (m *brokerMembership) noteFollowerAppend() {
+	if !m.diskSpace.InMargin() {
+		return
+	}
+	m.mu.RLock()
+	isMarked := m.status.DiskFull()
+	m.mu.RUnlock()
+	if !isMarked {
+		m.markDiskFull()
+	}
 }
 
 // spaceShortageGap separates two shortages. It is much longer than the time between retries of a cleanup.

@@ -29,6 +29,17 @@ type evictionState struct {
 	warnedAt time.Time
 }
 
+// memorySegmentBytes returns the largest segment of an in-memory broker. It ends with one of the pages in which
+// [log.MemFS] allocates, or up to half of the memory would hold no records.
+func memorySegmentBytes(budget int64) int64 {
+	const pageBytes = 256 << 10
+	bytes := max(budget/64, 64<<10)
+	if bytes > pageBytes {
+		bytes -= bytes % pageBytes
+	}
+	return bytes
+}
+
 // storageBudget returns how many bytes a broker may store, or math.MaxInt64 if only its disk limits that.
 func storageBudget(cfg *Config) int64 {
 	if disk, ok := cfg.FS.(log.Roomer); ok && cfg.InMemory {
@@ -142,4 +153,22 @@ func (j *logMaintainer) reclaimObsoleteRecords(minDirty float64) {
 			r.Retain(time.Now(), topic, held.boundsFor(r, topic))
 		}
 	})
+}
+
+// checkMemoryForCommit limits the offsets topic of an in-memory broker. It has a limit of its own, because
+// the pages of files can use up the space that is kept free. Without a commit, no record could be evicted.
+func (r *Replica) checkMemoryForCommit(b log.Batch) error {
+	memory, ok := r.env.cfg.FS.(log.Roomer)
+	if !ok || !r.env.cfg.InMemory || b.Control() {
+		return nil
+	}
+	kept := r.env.keptFreeBytes
+	free, err := memory.Room(r.env.cfg.Dir)
+	if isShort := err == nil && free < kept; !isShort {
+		return nil
+	}
+	if dirty, _ := uncompactedBytes(r.Log); dirty < kept/4 {
+		return nil
+	}
+	return &log.FullError{Dir: r.env.cfg.Dir, Room: free, Reserve: kept}
 }

@@ -242,7 +242,7 @@ func (n *Node) produceError(id partition.ID, code partition.Code) partition.Prod
 	epoch, leader := n.leaderOf(id)
 	resp := partition.ProduceResponse{Code: code, Epoch: epoch, Leader: leader}
 	if code == partition.DiskFull {
-		resp.Reason = n.holds.explain()
+		resp.Reason = n.explainFullDisk(id)
 	}
 	return resp
 }

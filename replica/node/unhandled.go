@@ -11,7 +11,6 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/local"
 )
 
@@ -165,43 +164,4 @@ func (h *holdRound) record(r *Replica, group string, from, to log.Offset) {
 	if bytes > h.found[r.ID].bytes {
 		h.found[r.ID] = hold{group: group, bytes: bytes}
 	}
-}
-
-// checkMemory lets the handlers of an in-memory broker finish the records that fill it, and returns an
-// error if b would get in their way.
-//
-// While they block the eviction, new work leaves twice the reserve for their transactions. Their commits
-// have a limit of their own, because concurrent appends and the pages of files can use up all of the
-// reserve. Without a commit, no record could ever be evicted.
-func (r *Replica) checkMemory(b log.Batch) error {
-	if !r.env.cfg.InMemory || b.Control() {
-		return nil
-	}
-	kept := r.env.keptFreeBytes
-	isCommit := r.Topic.Name == control.OffsetsTopic
-	if !isCommit {
-		if r.env.holds.eviction.Load() == nil || !r.isNewWork(b) {
-			return nil
-		}
-		kept *= 3
-	}
-	memory, ok := r.env.cfg.FS.(log.Roomer)
-	if !ok {
-		return nil
-	}
-	free, err := memory.Room(r.env.cfg.Dir)
-	if isShort := err == nil && free < kept; !isShort {
-		return nil
-	}
-	if dirty, _ := uncompactedBytes(r.Log); isCommit && dirty < kept/4 {
-		return nil
-	}
-	return &log.FullError{Dir: r.env.cfg.Dir, Room: free, Reserve: kept}
-}
-
-// isNewWork reports whether a batch is not needed to finish earlier records. A handler writes its
-// output in transactions, but also plain barriers to its state, which is compacted.
-func (r *Replica) isNewWork(b log.Batch) bool {
-	topic, _ := r.env.TopicByID(r.ID.Topic)
-	return !b.Transactional() && !topic.Config.Compact && topics.IsApplicationTopic(topic.Config, r.env)
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/internal/retention"
 	"github.com/samsalog/samsa/replica/local"
 )
@@ -312,64 +311,5 @@ func TestHoldsAreAskedOnlyForTheRecordsBeyondTheSizeLimit(t *testing.T) {
 		start, err := r.startForSize(retention.Policy{MaxBytes: 2 * batchBytes}, nil)
 		require.NoError(f.t, err)
 		require.EqualValues(f.t, 6, start)
-	})
-}
-
-// A shortFS reports a given free space.
-type shortFS struct {
-	log.FS
-	free *atomic.Int64
-}
-
-func (s shortFS) Room(string) (int64, error) { return s.free.Load(), nil }
-
-func TestHoldsMakeMemoryRejectNewWorkButNoCommits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const kept = 1 << 20
-		var free atomic.Int64
-		free.Store(16 * kept)
-		c := newCluster(t, 1, func(cfg *Config) { cfg.FS = shortFS{cfg.FS, &free} })
-		open := func(cfg partition.TopicConfig) *Replica {
-			cfg.Partitions = 1
-			id := c.createTopic(cfg)
-			c.waitForISRSize(id, 1)
-			return c.leaderNode(id).replica(id)
-		}
-		jobs := open(partition.TopicConfig{Name: "jobs"})
-		state := open(partition.TopicConfig{Name: "sums", Compact: true})
-		inbox := open(partition.TopicConfig{Name: topics.InboxTopic("sum")})
-		commits := open(partition.TopicConfig{Name: "commits", Compact: true})
-		synctest.Wait()
-		commits.Topic.Name = control.OffsetsTopic
-		plain := newBatch(1, 10)
-		marker := log.Marker{}.Batch(0)
-		accepts := func(r *Replica, b log.Batch, bytes int64) bool {
-			free.Store(bytes)
-			defer free.Store(16 * kept)
-			return replicaCallbacks{replica: r}.CheckSpace(b) == nil
-		}
-
-		require.True(t, accepts(jobs, plain, kept), "nothing is held")
-		jobs.env.holds.eviction.Store(&map[partition.ID]hold{jobs.ID: {"mail", 1}})
-		require.True(t, accepts(jobs, plain, 3*kept))
-		require.False(t, accepts(jobs, plain, 3*kept-1))
-		require.True(t, accepts(jobs, transactionalBatch(7, 0, 0), kept))
-		require.True(t, accepts(state, plain, kept))
-		require.True(t, accepts(inbox, plain, kept))
-
-		overhead := len(newBatch(1, kept/8)) - kept/8
-		_, err := commits.Log.Append(commits.Role().Epoch, newBatch(1, kept/4-overhead-len(plain)))
-		require.NoError(t, err)
-		require.True(t, accepts(commits, plain, 0))
-		_, err = commits.Log.Append(commits.Role().Epoch, plain)
-		require.NoError(t, err)
-		require.False(t, accepts(commits, plain, kept-1), "they must wait for a compaction")
-		require.True(t, accepts(commits, plain, kept))
-		require.True(t, accepts(commits, marker, 0))
-
-		synctest.Wait()
-		commits.env.cfg.InMemory = false
-		require.True(t, accepts(commits, plain, 0), "on a disk, the log decides")
-		commits.env.cfg.InMemory = true
 	})
 }

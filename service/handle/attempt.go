@@ -219,6 +219,9 @@ func (w *workers) finishAttempt(s *partitionState, it *window.Item, res attemptR
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if res.output != nil || res.state != nil {
+		w.outbox.awaitCapacity(s)
+	}
 	if interruptOf(it).isRaised() {
 		w.discardResult(s, &res)
 	}

@@ -106,6 +106,7 @@ func (w *workers) finishBatchWithOutput(batch []attempt, results []attemptResult
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.outbox.awaitCapacity(batch[0].partition)
 	res, now := resultNotStarted, time.Now()
 	w.dispatcher.adaptBatchSize(len(batch), len(succeeded))
 	accepted := len(succeeded) == len(batch) && !slices.ContainsFunc(batch, attempt.isCanceled) && w.outbox.accept(output, batch...)

@@ -38,8 +38,9 @@
 //     and fail.
 //   - Open records take about 64 MiB of memory at most. Those in the wait topic take about 100 bytes
 //     each, for up to 1.2 million, and scheduled ones 32 MiB in all. No handler starts while 8 MiB of
-//     output wait for the next transaction. These sizes shrink in proportion if the process has less than
-//     a GiB of memory for each call of Run, and so does the number of waiting records below.
+//     output wait for the next transaction, or 1 MiB unless the brokers have ample space. These sizes
+//     shrink in proportion if the process has less than a GiB of memory for each call of Run, and so does
+//     the number of waiting records below.
 //   - Attempt counts and retry delays survive restarts and rebalances.
 //
 // While no record of a partition succeeds, Run spares the downstream service: it pauses after every

@@ -12,6 +12,8 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
 )
@@ -34,8 +36,8 @@ type Lag struct {
 //
 // Ages are based on record timestamps. If the oldest record's timestamp is missing or in the
 // future, the following records are used instead. If a backfilled record is far older than the
-// topic's Retention, the age is reported as the Retention. Records that an open transaction holds back
-// count, but have no age.
+// topic's Retention, the age is reported as the Retention, unless that is the default and waits for the
+// group. Records that an open transaction holds back count, but have no age.
 //
 // A scheduled record in a wait topic counts from when it is due. Those of a partition that no handler
 // has found due yet, because none is running or free, count as one record.
@@ -68,7 +70,7 @@ func LagOf(ctx context.Context, client *samsa.Client, info samsa.GroupInfo) ([]L
 		return nil, err
 	}
 	for i, l := range all {
-		all[i].Age = max(capAgeAtRetention(ctx, client, l), jobAges[l.Topic])
+		all[i].Age = max(capAgeAtRetention(ctx, client, info, l), jobAges[l.Topic])
 	}
 	return all, nil
 }
@@ -201,12 +203,19 @@ func (a *lagAgeEstimator) sampleSendTime(ctx context.Context, p *samsa.Partition
 }
 
 // capAgeAtRetention limits the age of a topic's backlog to the topic's Retention if the timestamp
-// is too old to be an arrival time, because the record would have expired long ago.
-func capAgeAtRetention(ctx context.Context, client *samsa.Client, l Lag) time.Duration {
+// is too old to be an arrival time, because the record would have expired long ago. The default
+// retention waits for handlers and share groups, so their backlog can really be that old.
+func capAgeAtRetention(ctx context.Context, client *samsa.Client, info samsa.GroupInfo, l Lag) time.Duration {
 	if l.Age < 24*time.Hour || l.Topic == otherTopicsLabel {
 		return l.Age
 	}
-	t, err := unexported.Router(client).Find(ctx, l.Topic)
+	router := unexported.Router(client)
+	t, err := router.Find(ctx, l.Topic)
+	_, runsHandlers := router.View.Topic(topics.RequeueTopic(info.Name))
+	holdsRecords := runsHandlers || info.Assignor == share.AssignorName
+	if holdsRecords && t.Config.HasDefaultRetention() && !router.IsKafka() {
+		return l.Age
+	}
 	if retention := t.Config.Retention; err == nil && !t.Config.Compact && retention > 0 && l.Age/2 > retention {
 		return retention
 	}

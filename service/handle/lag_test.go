@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/stretchr/testify/require"
 )
@@ -73,6 +75,30 @@ func TestLagAgeToleratesFutureMissingAndBackfilledTimestamps(t *testing.T) {
 				f.produce(recs...)
 				time.Sleep(3 * time.Minute)
 				require.Equal(f, c.want, f.lagAfterCommit("orders", 1).Age.Round(time.Minute))
+			})
+		})
+	}
+}
+
+func TestLagAgeExceedsARetentionThatWaitsForTheGroup(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, c := range map[string]struct {
+		group           samsa.GroupInfo
+		retention, want time.Duration
+	}{
+		"handlers":       {samsa.GroupInfo{Name: "mail"}, 7 * day, 30 * day},
+		"share group":    {samsa.GroupInfo{Name: "other", Assignor: share.AssignorName}, 7 * day, 30 * day},
+		"plain consumer": {samsa.GroupInfo{Name: "other"}, 7 * day, 7 * day},
+		"hard limit":     {samsa.GroupInfo{Name: "mail"}, 8 * day, 8 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, func(f *fixture) {
+				f.createTopics(samsa.TopicConfig{Name: "mails", Partitions: 1, Retention: c.retention}, samsa.TopicConfig{Name: topics.RequeueTopic("mail")})
+				f.produce(samsa.Record{Topic: "mails", Time: time.Now().Add(-30 * day)})
+				c.group.Partitions = []samsa.GroupPartition{{TopicPartition: samsa.TopicPartition{Topic: "mails"}, End: 1, Lag: 1}}
+				lags, err := handle.LagOf(f.Context(), f.client, c.group)
+				require.NoError(f, err)
+				require.Equal(f, c.want, lags[0].Age.Round(time.Minute))
 			})
 		})
 	}

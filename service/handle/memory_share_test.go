@@ -23,6 +23,7 @@ func shareOf(available, sharers int64) memoryShare {
 func TestBuffersShrinkWithTheRunnersShare(t *testing.T) {
 	share := shareOf(512<<20, 2)
 	records, output := memoryBudget{share: share}, outbox{share: share}
+	output.diskLimitBytes = 1 << 30
 	s := new(partitionState)
 	records.add(s, 16<<20)
 	output.bytes = 2<<20 - 1
@@ -33,6 +34,17 @@ func TestBuffersShrinkWithTheRunnersShare(t *testing.T) {
 	records.updateExceededFlags(true)
 	require.True(t, records.isScarce(s))
 	require.True(t, output.isBacklogged())
+}
+
+func TestOutboxStaysWithinTheDiskLimit(t *testing.T) {
+	for reported, limit := range map[int]int{0: 128 << 10, 3 << 20: 3 << 20, 1 << 30: 8 << 20} {
+		output := outbox{share: shareOf(8<<30, 1)}
+		output.diskLimitBytes = reported
+		output.bytes = limit - 1
+		require.False(t, output.isBacklogged())
+		output.bytes++
+		require.True(t, output.isBacklogged())
+	}
 }
 
 func TestPartitionPausesAQuarterOfItsShareAboveWhereItResumes(t *testing.T) {

@@ -21,8 +21,8 @@ func newMonitor() *monitor {
 	return m
 }
 
-// notify wakes the callers of await. It follows the end of an attempt, of a transaction or of a write to
-// a wait log, and the drop of a partition.
+// notify wakes the callers of await. It follows the start of a transaction, the end of one, of an attempt or
+// of a write to a wait log, and the drop of a partition.
 func (m *monitor) notify() { m.progress.Broadcast() }
 
 // await waits until done returns true, for at most timeout. The caller must hold m, which is released

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/limits"
 )
 
 // The output of a successful handler enters the runner's outbox under the same lock under which its
@@ -18,11 +19,14 @@ import (
 //     commits, which the coordinator withholds while a transaction may still change them.
 
 // These bound the size of the output for the next transaction above which no handler starts. The runner's
-// memoryShare chooses between them.
+// memoryShare chooses between them. Low disk space can demand less; see [limits.TransactionBytes].
 const (
 	minOutboxBytes = 1 << 20
 	maxOutboxBytes = 8 << 20
 )
+
+// capacityPollInterval is how soon a finished call that waits for the outbox notices a stop or a revocation.
+const capacityPollInterval = time.Second
 
 // An outbox holds the uncommitted output of a runner. Its methods in this file require the
 // monitor. Those in outbox_transaction.go serve the outputCommitter, and acquire it.
@@ -58,6 +62,8 @@ type uncommittedOutput struct {
 
 	lastErr error // the latest failure of current
 	stalled bool  // current fails persistently, so no handler starts
+
+	diskLimitBytes int // the output for which the brokers had space in the previous transaction; 0 before the first
 }
 
 func (o *outbox) isEmpty() bool { return o.current == nil && len(o.partitions) == 0 }
@@ -67,7 +73,25 @@ func (o *outbox) failure() error { return o.lastErr }
 
 // isBacklogged reports whether new handlers must wait for a transaction, or for a permission.
 func (o *outbox) isBacklogged() bool {
-	return o.stalled || o.denial.resume != nil || o.bytes >= minOutboxBytes && o.bytes >= o.share.of(maxOutboxBytes)
+	return o.stalled || o.denial.resume != nil || o.mustStaySmall() || o.bytes >= minOutboxBytes && o.bytes >= o.share.of(maxOutboxBytes)
+}
+
+// mustStaySmall reports whether the next transaction has all the output for which the disks have space.
+func (o *outbox) mustStaySmall() bool {
+	return o.bytes >= max(o.diskLimitBytes, limits.MinTransactionBytes)
+}
+
+// awaitCapacity keeps the result of a finished call for a later transaction while mustStaySmall is true. Pausing
+// the dispatcher is not enough, because many calls may be running. It releases the monitor while it waits.
+func (o *outbox) awaitCapacity(s *partitionState) {
+	done := func() bool {
+		isLeaving := s.ownership != owned || o.dispatcher.isStopping()
+		return !o.mustStaySmall() || o.closed || s.ctx.Err() != nil || o.stalled && isLeaving
+	}
+	for !done() {
+		o.urgent.fire()
+		o.mu.await(capacityPollInterval, done)
+	}
 }
 
 // accept adds the output of a successful handler call to the outbox, unless one of its partitions has

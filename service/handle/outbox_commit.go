@@ -147,7 +147,7 @@ func (c *outputCommitter) commit(ctx context.Context, t *transaction) {
 			if stalled {
 				c.cfg.Logger.Info("output committed; handlers continue", "group", c.cfg.Group)
 			}
-			c.outbox.completeTransaction(t)
+			c.outbox.completeTransaction(t, unexported.MaxTransactionBytes(c.transactor))
 			return
 		}
 		refused, fatal := isRefusal(err), c.reasonToDiscard(ctx, t, err)

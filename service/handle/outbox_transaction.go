@@ -72,6 +72,7 @@ func (o *outbox) beginTransaction(ctx context.Context) *transaction {
 	o.addressed, o.updates = nil, 0
 	o.records, o.bytes, o.partitions, o.current = nil, 0, nil, t
 	o.dispatcher.dispatch(now)
+	o.mu.notify()
 	return t
 }
 
@@ -117,8 +118,8 @@ func (o *outbox) recordFailure(t *transaction, err, fatal error, stalled bool) b
 	return true
 }
 
-// completeTransaction records that t has committed.
-func (o *outbox) completeTransaction(t *transaction) {
+// completeTransaction records that t has committed, and for how much output the brokers had space.
+func (o *outbox) completeTransaction(t *transaction, diskLimitBytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.current != t {
@@ -126,6 +127,10 @@ func (o *outbox) completeTransaction(t *transaction) {
 	}
 	now := time.Now()
 	o.current, o.lastErr, o.stalled = nil, nil, false
+	o.diskLimitBytes = diskLimitBytes
+	if o.isEmpty() { // the disks may fill up while the runner is idle
+		o.diskLimitBytes = min(diskLimitBytes, minOutboxBytes)
+	}
 	t.barrier.release()
 	if o.sentTo.add(t.records) {
 		o.tickers.diagnosticsChanged()

@@ -48,7 +48,7 @@ func (c *collector) collectGroups(ctx context.Context) {
 	forEachConcurrently(len(names), func(i int) { groups[i], backlogs[i], reports[i], errs[i] = c.describeGroup(ctx, names[i]) })
 	forEachConcurrently(len(names), func(i int) {
 		if g := &groups[i]; errs[i] == nil {
-			errs[i] = cmp.Or(c.sampleAges(ctx, backlogs[i]), c.countDeadLetters(ctx, g), c.sumLags(g, backlogs[i]))
+			errs[i] = cmp.Or(c.sampleAges(ctx, g, backlogs[i]), c.countDeadLetters(ctx, g), c.sumLags(g, backlogs[i]))
 		}
 	})
 	c.resolveOutputs(groups)
@@ -260,7 +260,7 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition, startT
 
 // sampleAges sets the age of the largest backlogs. Of those without recent progress it reads as
 // many as it takes to decide whether the group is stalled.
-func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
+func (c *collector) sampleAges(ctx context.Context, g *Group, backlogs []backlog) error {
 	slices.SortStableFunc(backlogs, func(a, b backlog) int { return cmp.Compare(b.records, a.records) })
 	var largest, others []*backlog
 	samples := make(map[bool]int)
@@ -275,7 +275,7 @@ func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
 		}
 	}
 	sample := func(ctx context.Context, b *backlog) error {
-		lags, err := handle.LagOf(ctx, c.client, samsa.GroupInfo{Partitions: []samsa.GroupPartition{b.GroupPartition}})
+		lags, err := handle.LagOf(ctx, c.client, samsa.GroupInfo{Name: g.Name, Assignor: g.Assignor, Partitions: []samsa.GroupPartition{b.GroupPartition}})
 		if err == nil {
 			b.age = lags[0].Age
 		}

@@ -2,9 +2,11 @@ package health
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/limits"
 )
 
 const (
@@ -83,7 +85,15 @@ func (s *snapshot) evaluateDisk(b Broker) {
 			Remedy: "Check the disk. Restart the broker when it responds again, or replace it.",
 		})
 	case b.Full || b.Status != nil && isDiskFull(b.Status):
-		s.add(Problem{Kind: DiskFull, Broker: b.ID, Message: fmt.Sprintf("The %s of broker %d is full, so it rejects records.", space, b.ID), Remedy: remedy})
+		message := fmt.Sprintf("The %s of broker %d is full, so it rejects records.", space, b.ID)
+		switch {
+		case b.Status == nil:
+		case hasSpaceForHandlers(b.Status):
+			message += " Handlers can still finish their backlog, which frees space if their topics delete handled records."
+		default:
+			message += " Even the output of handlers does not fit. They continue whenever handled records are deleted. If no lag falls for ten minutes, nothing deletes enough records, and you must act."
+		}
+		s.add(Problem{Kind: DiskFull, Broker: b.ID, Message: message, Remedy: remedy})
 	case b.Status != nil && isDiskLow(b.Status):
 		s.add(Problem{Kind: DiskLow, Broker: b.ID, Message: fmt.Sprintf("The %s of broker %d has only %s free.", space, b.ID, formatBytes(b.Status.DiskFree)), Remedy: remedy})
 	}
@@ -92,18 +102,35 @@ func (s *snapshot) evaluateDisk(b Broker) {
 // remedyUnlessDiskFull returns the remedy for a consumer that makes no progress. Restarting one that
 // waits for disk space would not help. The brokers must have been evaluated.
 func (s *snapshot) remedyUnlessDiskFull(remedy string) string {
+	prefix := ""
 	for _, p := range s.Problems {
-		if p.Kind == DiskFull {
-			return fmt.Sprintf("Free space on broker %d first. A consumer or handler that waits to send records then continues by itself.", p.Broker)
+		if p.Kind != DiskFull {
+			continue
 		}
+		if status := s.broker(p.Broker).Status; status == nil || !hasSpaceForHandlers(status) {
+			return fmt.Sprintf("It continues by itself once broker %d has space. Free some there if that takes over ten minutes.", p.Broker)
+		}
+		prefix = fmt.Sprintf("It may be waiting for space on broker %d, and then continues once records are deleted or you free some. Otherwise: ", p.Broker)
 	}
-	return remedy
+	return prefix + remedy
+}
+
+// hasSpaceForHandlers reports whether a broker has the space for one of their transactions.
+func hasSpaceForHandlers(status *samsa.BrokerStatus) bool {
+	const transactionBytes = 1 << 20 // even a small one may have a large record
+	kept := limits.KeptFree(math.MaxInt64)
+	if status.DiskTotal >= 0 {
+		kept = limits.KeptFree(status.DiskTotal)
+	}
+	return status.DiskFree >= kept+transactionBytes
 }
 
 // isDiskFull reports whether a broker would reject the next record, because it has no more than the
-// space that it always keeps free. The metadata says so only after a rejection.
+// space that it keeps free and that for handlers. The metadata says so only after a rejection.
 func isDiskFull(status *samsa.BrokerStatus) bool {
-	return status.DiskFree >= 0 && status.DiskFree <= min(32<<20, max(status.DiskTotal, 0)/16)
+	total := max(status.DiskTotal, 0)
+	kept := limits.KeptFree(total)
+	return status.DiskFree >= 0 && status.DiskFree <= kept+limits.HandlerSpace(kept, total)
 }
 
 func isDiskLow(status *samsa.BrokerStatus) bool {

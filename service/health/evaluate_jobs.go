@@ -31,7 +31,7 @@ func (s *snapshot) evaluateJobs(j jobScheduler) {
 		}
 	case summary.Pending > 0 && summary.Paused != "":
 		p.Message = fmt.Sprintf("Jobs cannot be delivered to topic %s: %q.", topic, summary.Paused)
-		p.Remedy = "Fix that error. The jobs are kept."
+		p.Remedy = s.remedyUnlessDiskFull("Fix that error.") + " The jobs are kept."
 	case waited >= s.stallAfter:
 		p.Message = fmt.Sprintf("Jobs of topic %s have waited for %s, and their scheduler makes no progress.", topic, formatDuration(waited))
 		p.Remedy = s.remedyUnlessDiskFull(fmt.Sprintf("Find its process with `samsa group show %s`, and check the log and the clock there.", shellWord(g.Name)))

@@ -12,7 +12,7 @@ import (
 )
 
 // limited has space for the archive, and for about 20 more segments.
-var limited = samsatest.Config{Brokers: 1, Broker: samsa.Config{DiskLimit: 16 << 20}}
+var limited = samsatest.Config{Brokers: 1, Broker: samsa.Config{DiskLimit: 20 << 20}}
 
 // fillDisk sends to a topic until the disk rejects a record.
 func (s *site) fillDisk(topic string) {

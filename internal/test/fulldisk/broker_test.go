@@ -109,7 +109,7 @@ func TestDiskLimitRejectsRecordsAndDeletesNothingEarly(t *testing.T) {
 				break
 			}
 		}
-		require.Greater(t, acked*valueBytes, 13<<20)
+		require.Greater(t, acked*valueBytes, 9<<20) // 1 MiB stays free, and 4 MiB are for handlers
 		h.restart()
 		h.requireCritical()
 		_, err := h.send("events", "rejected")

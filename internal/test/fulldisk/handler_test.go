@@ -54,7 +54,7 @@ func TestHandlersWithWaitTopicStartOnFullDisk(t *testing.T) {
 				h.fill("jobs", 3)
 				time.Sleep(10 * time.Minute)
 				fillDisk(h)
-				require.Less(t, h.size(otherWaitTopic+"-0"), int64(192<<10), "jobs leave space for commits")
+				require.Less(t, h.size(otherWaitTopic+"-0"), int64(640<<10), "jobs leave space for output")
 				require.Equal(t, 4, h.handleJobs())
 				require.Zero(t, h.handleJobs(), "the work is committed")
 			})

@@ -331,7 +331,7 @@ func TestScheduledRecordsRunFromMemoryOnFullDisk(t *testing.T) {
 func (q *queue) rejectOneOnFullDisk(freeBytes int64) {
 	q.keys = 1000
 	q.rejected = 100
-	q.disk.Limit(q.disk.Used() + 48<<20)
+	q.disk.Limit(q.disk.Used() + 64<<20)
 	q.storeSomeAndFill()
 	q.disk.Limit(q.disk.Used() + freeBytes)
 	q.down.Store(false)
@@ -339,7 +339,7 @@ func (q *queue) rejectOneOnFullDisk(freeBytes int64) {
 	require.Equal(q.t, int(q.sent), q.countAttempted())
 }
 
-// Waiting records may use 2 MiB of that space, and dead letters 4 MiB.
+// Dead letters may use 4 MiB of that space.
 func TestDeadLetterFitsOnFullDisk(t *testing.T) {
 	withQueue(t, func(*host) {}, func(q *queue) {
 		q.rejectOneOnFullDisk(29 << 20)

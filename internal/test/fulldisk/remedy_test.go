@@ -29,7 +29,7 @@ func TestLowerRetentionBytesFreesPartitionsSmallerThanASegment(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newHost(t)
 				if h.cfg.DiskLimit = tt.limit; tt.limit+tt.laterLimit == 0 {
-					h.disk.Limit(52 << 20)
+					h.disk.Limit(70 << 20)
 				}
 				h.open(samsa.TopicConfig{Name: "events", Partitions: tt.partitions})
 				for i := 0; ; i++ {
@@ -85,7 +85,7 @@ func TestLowerRetentionBytesFreesAFullFollower(t *testing.T) {
 		require.NoError(t, err)
 		disk := cluster.Disk(3)
 		h := &host{t: t, client: cluster.Client(), producer: producer, cfg: samsa.Config{FS: disk, Dir: "samsa"}}
-		disk.Limit(disk.Used() + 34<<20)
+		disk.Limit(disk.Used() + 98<<20)
 		h.fill("events", 40)
 		h.requireCritical()
 		h.keepRecords("events", 20)
@@ -100,10 +100,10 @@ func TestDiskFullEndsWhenRecordsFitAgain(t *testing.T) {
 		time.Sleep(time.Minute)
 		h.takeSpace()
 		h.sendUntilFull("events")
-		h.disk.Limit(h.disk.Used() + 32<<20)
+		h.disk.Limit(h.disk.Used() + 48<<20)
 		time.Sleep(2 * time.Minute)
 		h.requireCritical()
-		h.disk.Limit(h.disk.Used() + 36<<20)
+		h.disk.Limit(h.disk.Used() + 52<<20)
 		time.Sleep(time.Minute)
 		require.True(t, health.Check(h.ctx(), health.Config{Client: h.client}).Healthy())
 		h.fill("events", 1)

@@ -104,7 +104,7 @@ func TestHealthAdvisesFreeingSpaceForABlockedHandler(t *testing.T) {
 		requireRemedy("restart")
 		freeSpace := h.keepDiskFull()
 		h.sendUntilFull("jobs")
-		requireRemedy("Free space on broker 1 first")
+		requireRemedy("once broker 1 has space")
 		freeSpace()
 		stop()
 		require.NoError(t, <-done)

@@ -46,6 +46,32 @@ func (p releaseBinaries) testMixedHandlers(t *testing.T) {
 	}
 }
 
+// After a rollback, the handlers of the latest release run the waiting jobs whose records a trimmer has
+// deleted, each once and in the order of its key.
+func (p releaseBinaries) testJobsWithoutRecords(t *testing.T) {
+	const perKey = 100
+	g := newMixedGroup(t, startMixedReleaseCluster(t, 1, []string{p.old}), "trimmed", false)
+	g.release(0)
+	g.send(perKey)
+	stop := g.startWorker(p.new)
+	g.awaitCommits("the first record in the wait topic", func(c window.Commit) bool { return c.Offset == 0 && c.ResumeOffset() > perKey })
+	stop()
+	for _, commit := range g.info().Partitions {
+		if commit.Topic == g.name {
+			needed := window.ParseCommit(samsa.Position{Offset: commit.Committed, Metadata: commit.Metadata}).ResumeOffset()
+			_, err := g.client.Topic(g.name).Partition(commit.Partition).DeleteBefore(t.Context(), needed)
+			require.NoError(t, err)
+		}
+	}
+
+	g.send(1)
+	g.release(perKey + 1)
+	stop = g.startWorker(p.old)
+	g.awaitCommits("all records", func(c window.Commit) bool { return c.Offset == (heldKeysPerPartition+1)*(perKey+1) })
+	stop()
+	require.Zero(t, g.requireAllInOrder())
+}
+
 const mixedPartitions, heldKeysPerPartition = 2, 4
 
 // A mixedGroup is a group of the probe's workers, and its topic. Each partition has some keys whose

@@ -35,6 +35,7 @@ func TestLatestReleaseInteroperatesWithThisOne(t *testing.T) {
 	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
 	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
 	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
+	t.Run("RunsJobsWithoutRecords", p.testJobsWithoutRecords)
 }
 
 func TestReleaseWithoutKeptTopicsInteroperatesWithThisOne(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reservedDiskBytes is the number of bytes that a broker keeps free on its disk.
-const reservedDiskBytes = 32 << 20
+// reservedDiskBytes is the number of bytes that a broker keeps free on its disk, and for handlers.
+const reservedDiskBytes = 96 << 20
 
 // One broker's disk fills up under load. Other brokers take over its partitions and commit without
 // it. Producers see no error, and leadership does not flap. Once space is available, the broker

@@ -121,6 +121,7 @@ func TestGroupResetClearsCommitMetadata(t *testing.T) {
 		}
 		want := samsa.Position{TopicPartition: tp, Offset: 3, Epoch: -1, Metadata: "done: 5"}
 		require.NoError(t, mail.Commit(ctx, want))
+		want.Epoch = 0 // the leader's replaces an unknown one
 		require.Equal(t, want, committed())
 		require.NoError(t, mail.Reset(ctx, samsa.StartEarliest))
 		require.Equal(t, samsa.Position{TopicPartition: tp, Epoch: -1}, committed())

@@ -219,7 +219,7 @@ func (m *healingModel) reclaimSpace() {
 			m.sendRound(m.client())
 		}
 		for _, id := range m.cluster.Brokers() {
-			free := pickOne[int64](m.rng, 0, 64<<20, 64<<20)
+			free := pickOne[int64](m.rng, 0, 128<<20, 128<<20)
 			m.note("broker %d has %d bytes free", id, free)
 			m.cluster.Disk(id).Limit(m.cluster.Disk(id).Used() + free)
 		}
@@ -227,7 +227,7 @@ func (m *healingModel) reclaimSpace() {
 		m.sleepUpTo(10 * time.Second)
 		m.disturb()
 		for _, id := range m.cluster.Brokers() {
-			m.cluster.Disk(id).Limit(m.cluster.Disk(id).Used() + 64<<20) // enough for records, but still low
+			m.cluster.Disk(id).Limit(m.cluster.Disk(id).Used() + 128<<20) // enough for records, but still low
 		}
 		time.Sleep(20 * time.Second)
 		m.verify("events")

@@ -23,6 +23,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// handlerSpace is the part of a small MemoryLimit that sends may not use.
+const handlerSpace = 4 << 20
+
 // An in-memory broker receives more data than its MemoryLimit. It deletes the oldest records of all
 // topics that have the default RetentionBytes, and logs a warning. Producers see no error.
 func TestMemoryLimitDeletesOldestRecords(t *testing.T) {
@@ -32,7 +35,7 @@ func TestMemoryLimitDeletesOldestRecords(t *testing.T) {
 		const limit, size = 16 << 20, 100 << 10
 		var messages strings.Builder
 		broker, err := samsa.Open(ctx, samsa.Config{
-			MemoryLimit: limit, Logger: slog.New(slog.NewTextHandler(&messages, &slog.HandlerOptions{Level: slog.LevelWarn})),
+			MemoryLimit: limit + handlerSpace, Logger: slog.New(slog.NewTextHandler(&messages, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		})
 		require.NoError(t, err)
 		defer broker.Close()
@@ -80,7 +83,7 @@ func TestMemoryLimitRejectsRecordsIfNoneCanBeDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		broker, err := samsa.Open(ctx, samsa.Config{MemoryLimit: 16 << 20})
+		broker, err := samsa.Open(ctx, samsa.Config{MemoryLimit: 16<<20 + handlerSpace})
 		require.NoError(t, err)
 		defer broker.Close()
 		client := broker.Client()

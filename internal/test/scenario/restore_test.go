@@ -396,7 +396,7 @@ func TestFullInMemoryBrokerDropsLoadedRecordsOnlyByRetentionBytes(t *testing.T) 
 	}
 }
 
-func TestCommitRestoredSplitsLargeStateAndDropsEpochs(t *testing.T) {
+func TestCommitRestoredSplitsLargeStateAndReplacesEpochs(t *testing.T) {
 	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		r := beginRestore(ctx, t, c.Client(), samsa.TopicConfig{Name: ordersTopic, Partitions: 150})
 		again := beginRestore(ctx, t, c.Client(), samsa.TopicConfig{Name: "g.again"})
@@ -410,7 +410,8 @@ func TestCommitRestoredSplitsLargeStateAndDropsEpochs(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, info.Commits, len(commits))
 		for _, got := range info.Commits {
-			want := offsets.Commit{Offset: 9, Epoch: log.NoEpoch, Metadata: metadata, Timestamp: got.Commit.Timestamp}
+			state, _ := r.router.View.State(got.ID)
+			want := offsets.Commit{Offset: 9, Epoch: state.Epoch, Metadata: metadata, Timestamp: got.Commit.Timestamp}
 			if got.ID == again.id { // without an epoch, handlers would take the commit for an offset reset
 				want.Offset, want.Epoch, want.Metadata = 5, 0, ""
 			}

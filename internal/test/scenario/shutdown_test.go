@@ -469,3 +469,37 @@ func TestShutdownBelowMinISRUnderLoadKeepsAcknowledgedRecordsReadable(t *testing
 		requireAckedReadable(ctx, t, client, "after", l.stopSenders())
 	})
 }
+
+// A record that the leader accepted during the handover would hide the committed end from its successor.
+func TestShutdownBelowMinISRKeepsTheEndKnownBesideWeakerAcks(t *testing.T) {
+	for _, acks := range []samsa.Acks{samsa.AcksLeader, samsa.AcksNone} {
+		withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+			client := c.Client()
+			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Partitions: 1, MinISR: 3}))
+			leader, err := c.Leader(ctx, ordersTopic, 0)
+			require.NoError(t, err)
+			for _, id := range c.Brokers() {
+				if id != leader {
+					c.Delay(leader, id, 5*time.Millisecond)
+				}
+			}
+			producer, err := client.NewProducer(samsa.ProducerConfig{Acks: acks})
+			require.NoError(t, err)
+			var load sync.WaitGroup
+			load.Go(func() {
+				for range 1000 {
+					producer.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, nil)
+					time.Sleep(2 * time.Millisecond)
+				}
+			})
+			time.Sleep(time.Second)
+
+			require.NoError(t, c.Broker(leader).Shutdown(ctx))
+			load.Wait()
+			require.NoError(t, producer.Close(), "the successor takes the rejected records")
+			_, end, err := client.Topic(ordersTopic).Partition(0).Bounds(ctx)
+			require.NoError(t, err)
+			require.GreaterOrEqual(t, end.Offset, samsa.Offset(500))
+		})
+	}
+}

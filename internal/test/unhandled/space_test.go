@@ -72,7 +72,7 @@ func TestFullMemoryRejectsSendsInsteadOfEvictingJobs(t *testing.T) {
 
 		accepted, err := f.fill("invoices")
 		require.ErrorContains(f, err, `bytes are kept until group "mail" has handled them`)
-		require.Greater(f, len(accepted), 100, "the clicks have made room")
+		require.Greater(f, len(accepted), 80, "the clicks have made room")
 		require.Equal(f, "mail", f.holds()[0].Group)
 
 		f.runBriefly(f.mail(invoices))

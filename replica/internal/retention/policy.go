@@ -26,6 +26,12 @@ const Never time.Duration = math.MaxInt64
 // retention.
 const compactedTopicUpgradeGrace = 7 * 24 * time.Hour
 
+// rollPartlyDeletedAfter is the age at which a segment with deleted records is closed. Only whole
+// segments leave the disk, and with little traffic one would take months to fill. The time of a
+// deletion is not stored, so the age counts from the first storage time, which is earlier and
+// survives restarts.
+const rollPartlyDeletedAfter = time.Hour
+
 // A Policy holds the limits that follow from a topic's configuration.
 type Policy struct {
 	MaxAge   time.Duration // age at which a record expires
@@ -82,6 +88,14 @@ func (p *Policy) setCompactionLimits(t partition.TopicConfig) {
 	if p.MinCompactionLag > 0 { // a segment is compactable only once its newest record is old enough
 		p.RollSegmentAfter = min(p.RollSegmentAfter, segmentRollAge(slack))
 	}
+}
+
+// RollAge returns the time from the first storage time of the active segment until it is closed.
+func (p *Policy) RollAge(partlyDeleted bool) time.Duration {
+	if partlyDeleted {
+		return min(p.RollSegmentAfter, rollPartlyDeletedAfter)
+	}
+	return p.RollSegmentAfter
 }
 
 // MinFreed returns the fraction of a segment that a compaction before the deadline must free to rewrite it, in

@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/service/internal/rename"
 )
 
 // commitTimeout limits the age of the positions that a move commits.
@@ -137,11 +138,11 @@ func (g *Guard) copyCommits(ctx context.Context, s survey) error {
 		if !ok { // findWork has seen no jobs
 			return errCommitsChanged
 		}
-		pos.Epoch = c.Epoch // without one, it would pass for a reset
+		pos.Epoch = c.Epoch
 		positions = append(positions, pos)
 	}
 	from := g.former().ProgressGroup()
-	if err := g.Client.Group(g.Self.ProgressGroup()).Commit(ctx, positions...); err != nil {
+	if err := rename.CommitMoved(ctx, g.Client, g.Self.ProgressGroup(), positions); err != nil {
 		return fmt.Errorf("take over the offsets of group %q: %w", from, err)
 	}
 	g.Logger.Info("progress taken over", "group", g.Self.ProgressGroup(), "former_group", from)

@@ -6,6 +6,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
@@ -18,7 +19,7 @@ type commit struct {
 }
 
 // isReset reports whether an operator has made the commit.
-func (c commit) isReset() bool { return c.Epoch < 0 && c.Metadata == "" }
+func (c commit) isReset() bool { return offsets.Commit{Epoch: c.Epoch, Metadata: c.Metadata}.IsReset() }
 
 // A side is the group in which a handler or a process commits its positions in the inputs.
 type side struct {

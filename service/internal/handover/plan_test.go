@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -133,6 +134,7 @@ func TestPlanReportsSkippedRecordsOnlyAfterAReset(t *testing.T) {
 		return newPlan(nil, sideWith(own), sideWith(live(5, 1))).skips
 	}
 	require.True(t, skips(6, -1, ""))
+	require.True(t, skips(6, 2, offsets.ResetMetadata))
 	require.False(t, skips(5, -1, ""))
 	require.False(t, skips(6, 0, ""))
 	require.False(t, skips(6, -1, "h1"))

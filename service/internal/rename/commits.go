@@ -2,6 +2,7 @@ package rename
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -10,6 +11,8 @@ import (
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle/window"
 )
@@ -91,9 +94,30 @@ func StableCommits(ctx context.Context, client *samsa.Client, group string, name
 	for _, a := range answers {
 		pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topicOf[a.ID], Partition: a.ID.Partition}, Offset: -1}
 		if a.Found {
-			pos.Offset, pos.Metadata = a.Commit.Offset, a.Commit.Metadata
+			pos.Offset = a.Commit.Offset
+			pos.Epoch = a.Commit.Epoch
+			pos.Metadata = a.Commit.Metadata
 		}
 		commits = append(commits, window.ParseCommit(pos))
 	}
 	return commits, nil
+}
+
+// CommitMoved commits positions that another group has reached. Unlike [samsa.Group.Commit], it keeps an
+// epoch that precedes a loss of records, so the group continues at the first lost offset.
+func CommitMoved(ctx context.Context, client *samsa.Client, group string, positions []samsa.Position) error {
+	router := unexported.Router(client)
+	op := fmt.Sprintf("group %.32q", group)
+	commits := make([]offsets.PartitionCommit, len(positions))
+	for i, p := range positions {
+		id, err := router.ResolvePartition(ctx, p.Topic, p.Partition)
+		if err != nil {
+			return cluster.WrapError(op, err)
+		}
+		commits[i] = offsets.PartitionCommit{ID: id, Offset: p.Offset, Epoch: max(p.Epoch, log.NoEpoch), Metadata: p.Metadata}
+	}
+	if len(commits) == 0 {
+		return nil
+	}
+	return cluster.WrapError(op, router.CommitFor(ctx, group, commits))
 }

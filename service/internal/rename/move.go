@@ -31,6 +31,7 @@ func (h Handlers) MoveFrom(ctx context.Context, former string) error {
 	var positions []samsa.Position
 	for _, c := range commits {
 		pos, _ := c.ForAnotherGroup() // FinalCommits has checked it
+		pos.Epoch = c.Epoch
 		if h.continuesSlots(former, c.Topic) {
 			if pos, err = h.copyLastSlot(ctx, c); err != nil {
 				return err
@@ -43,7 +44,7 @@ func (h Handlers) MoveFrom(ctx context.Context, former string) error {
 	} else if !own.Pending { // an existing mark may have the cause of a pause
 		positions = append(positions, pendingMark(h.Group, diagnostics.Report{}))
 	}
-	if err := h.Client.Group(h.Group).Commit(ctx, positions...); err != nil {
+	if err := CommitMoved(ctx, h.Client, h.Group, positions); err != nil {
 		return err
 	}
 	if err := h.recordAsSuccessorOf(ctx, former); err != nil {

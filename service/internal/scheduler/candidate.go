@@ -39,6 +39,7 @@ type candidate struct {
 	service       *Service
 	logger        *slog.Logger
 	activity      activity
+	trimmer       trimmer // outlives an owner, whose rounds may fail until the applied commands have freed their space
 	warnAboutTrim sync.Once
 	denialLogged  bool // belongs to run
 
@@ -116,6 +117,9 @@ func (c *candidate) logDenial(err error) {
 func (c *candidate) backOff(err error, acls samsa.Offset, warnedAt *time.Time) {
 	c.lastErr.Store(&err)
 	c.failures++
+	if errors.Is(err, samsa.ErrDenied) { // the deletion is left to a candidate that may run rounds
+		c.trimmer = trimmer{}
+	}
 	limit, interrupt := maxBackoff, (<-chan struct{})(nil)
 	switch {
 	case errors.Is(err, samsa.ErrDenied) && !chans.IsClosed(c.used):

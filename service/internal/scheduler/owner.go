@@ -51,8 +51,7 @@ type owner struct {
 	mustCommit  bool // even if the round changes no entry
 	barrier     *barrier
 	pausedUntil time.Time
-	recheckAt   time.Time // zero unless the commands end with an open transaction
-	trimmer     trimmer
+	recheckAt   time.Time          // zero unless the commands end with an open transaction
 	readAhead   *logread.ReadAhead // of the jobs that are due
 }
 
@@ -81,6 +80,9 @@ func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topic
 	}
 	if err := o.takeOver(ctx, consumer, standby); err != nil {
 		return err
+	}
+	if o.mustCommit || c.trimmer.before > o.cursor.Next { // its offset may be of another log
+		c.trimmer = trimmer{}
 	}
 	c.owning.Store(true)
 	defer c.owning.Store(false)

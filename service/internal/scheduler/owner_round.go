@@ -36,7 +36,7 @@ type barrier struct {
 
 // runRound runs one round, and reports whether it has applied all commands.
 func (o *owner) runRound(ctx context.Context) (caughtUp bool, err error) {
-	r := &jobtable.Round{Index: &o.index, Now: o.service.now().UnixMilli()}
+	r := &jobtable.Round{Index: &o.index, Now: o.service.now().UnixMilli(), MaxBytes: unexported.MaxTransactionBytes(o.transactor)}
 	if r.Paused, err = o.pauseReason(ctx); err != nil {
 		return false, err
 	}
@@ -46,6 +46,9 @@ func (o *owner) runRound(ctx context.Context) (caughtUp bool, err error) {
 	}
 	if err != nil {
 		return false, err
+	}
+	if !o.mustCommit { // the checkpoint holds for this log
+		o.trim(ctx)
 	}
 	if t, ok := o.router.View.Topic(o.topic); ok {
 		o.target = o.target.Follow(o.topic, t.ID, o.nextEntry)

@@ -168,3 +168,44 @@ func TestOwnerDeletesOnlyAppliedCommandsAfterADelay(t *testing.T) {
 		require.EqualValues(t, 1, trim())
 	})
 }
+
+func TestSuccessorContinuesTheDeletionOfAppliedCommands(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*ownerFixture)
+		start  samsa.Offset
+	}{
+		"same log":             {func(*ownerFixture) {}, 1},
+		"log that was rewound": {func(f *ownerFixture) { f.trimmer.before = 2 }, 0},
+		"after a failure":      {func(f *ownerFixture) { f.backOff(samsa.ErrTimeout, 0, new(time.Time)) }, 1},
+		"after a denial":       {func(f *ownerFixture) { f.backOff(samsa.ErrDenied, 0, new(time.Time)) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOwner(t, func(t *testing.T, f *ownerFixture) {
+				f.round(sendAfter("applied", time.Hour))
+				f.trim(t.Context())
+				f.store(sendAfter("stored", time.Hour))
+				test.change(f)
+				time.Sleep(trimDelay)
+				f.runSuccessor(time.Second)
+				start, _, err := f.service.client.Topic(f.commands).Partition(0).Bounds(t.Context())
+				require.NoError(t, err)
+				require.Equal(t, test.start, start)
+			})
+		})
+	}
+}
+
+func TestFailingRoundStillDeletesAppliedCommands(t *testing.T) {
+	withOwner(t, func(t *testing.T, f *ownerFixture) {
+		f.round(sendAfter("applied", time.Hour))
+		f.trim(t.Context())
+		f.store(sendAfter("stored", time.Hour))
+		time.Sleep(trimDelay)
+		require.NoError(t, f.transactor.Close())
+		_, err := f.runRound(t.Context())
+		require.Error(t, err)
+		start, _, err := f.service.client.Topic(f.commands).Partition(0).Bounds(t.Context())
+		require.NoError(t, err)
+		require.EqualValues(t, 1, start)
+	})
+}

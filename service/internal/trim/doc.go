@@ -18,7 +18,9 @@
 //   - T6. A bound belongs to one topic ID, and is void once its partition has lost records.
 //   - T7. The name of a process stands for its input group. A commit that another group has taken over does not count.
 //   - T8. A topic that is compacted, has a key history or is being restored is left alone.
+//   - T9. A handler's commit stays behind the jobs that wait for a retry or for their key. It counts from the first
+//     unfinished record without a copy in the wait topic, as long as the topic that the commit names exists.
 //
-// The commit of a handler passes a record only if that is finished, or has a copy in a wait or dead-letter topic. The
-// commit of a share group is its oldest unfinished record. So neither needs a rule of its own.
+// Otherwise, the commit of a handler passes a record only if that is finished, or has a copy in a wait or dead-letter
+// topic. The commit of a share group is its oldest unfinished record.
 package trim

@@ -61,9 +61,6 @@ func (c *groupCache) search() ([]reader, error) {
 	}
 	return parallel.Map(c.ctx, names, func(_ context.Context, name string) (reader, error) {
 		r, err := c.get(name)
-		if r.unknown && c.router.IsKafka() { // a share group is listed there, but cannot be described
-			return r, fmt.Errorf("group %q: %w", name, partition.UnknownGroup)
-		}
 		return r, err
 	})
 }
@@ -83,9 +80,9 @@ func (c *groupCache) get(name string) (reader, error) {
 }
 
 func (c *groupCache) describe(name string) (reader, error) {
-	info, err := c.router.DescribeGroup(c.ctx, name)
+	info, err := c.router.DescribeReader(c.ctx, name)
 	if errors.Is(err, partition.UnknownGroup) {
-		return reader{name: name, unknown: true}, nil
+		return reader{name: name}, nil
 	}
 	if err != nil || len(info.Members) > 0 || info.Share {
 		return newReader(name, info, nil), err

@@ -5,6 +5,7 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/internal/handlercommit"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -14,7 +15,6 @@ import (
 // A reader is what one round knows of a group.
 type reader struct {
 	name     string
-	unknown  bool // its coordinator has no such group
 	members  []group.MemberInfo
 	commits  map[partition.ID]offsets.Commit
 	topicIDs map[partition.UUID]bool // of the partitions that it has read, or is going to
@@ -40,14 +40,21 @@ func newReader(name string, info group.Info, pending []partition.ID) reader {
 }
 
 func (r reader) reads(t partition.Topic) bool {
-	subscribes := func(m group.MemberInfo) bool { return topics.MatchAny(m.Topics, t.Config.Name) }
-	return r.topicIDs[t.ID] || slices.ContainsFunc(r.members, subscribes)
+	return r.topicIDs[t.ID] || r.isRunningOn(t)
 }
 
-// commitIn returns the reader's commit. Without one, the offset is 0, and never -1, which would delete all records.
-func (r reader) commitIn(id partition.ID) offsets.Commit {
-	if c, ok := r.commits[id]; ok && c.Offset > 0 {
-		return c
+// isRunningOn reports whether a member subscribes to a topic.
+func (r reader) isRunningOn(t partition.Topic) bool {
+	subscribes := func(m group.MemberInfo) bool { return topics.MatchAny(m.Topics, t.Config.Name) }
+	return slices.ContainsFunc(r.members, subscribes)
+}
+
+// firstNeeded returns the first offset that the reader needs in a partition, with the epoch of its
+// commit. Without a commit, the offset is 0, and never -1, which would delete all records.
+func (r reader) firstNeeded(id partition.ID, waitTopicExists func(fingerprint uint32) bool) offsets.Commit {
+	c, ok := r.commits[id]
+	if !ok || c.Offset < 0 {
+		return offsets.Commit{Epoch: log.NoEpoch}
 	}
-	return offsets.Commit{Epoch: log.NoEpoch}
+	return offsets.Commit{Offset: handlercommit.FirstNeededOffsetFunc(c.Metadata, c.Offset, waitTopicExists), Epoch: c.Epoch}
 }

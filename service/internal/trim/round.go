@@ -11,6 +11,8 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -44,6 +46,7 @@ type outcome struct {
 	holder string // the group that sets the bound, if the topic is shared and the partition has records
 	err    error
 
+	holderRuns   bool      // a member of the holder subscribes to the topic
 	stalledSince time.Time // set by the Trimmer
 }
 
@@ -144,19 +147,20 @@ func (p partitionRound) trim(ctx context.Context, previous outcome) outcome {
 	}
 	onlyMarkers := info.NextKnown && info.Next >= info.HighWatermark // which some consumers never commit
 	if p.target.Shared && o.start < info.HighWatermark && !onlyMarkers {
-		o.holder = holder
+		o.holder = holder.name
+		o.holderRuns = holder.isRunningOn(p.topic)
 	}
 	return o
 }
 
 // findBound returns the offset of the partition's bound, and the group that sets it.
-func (p partitionRound) findBound(ctx context.Context, info partition.InfoResponse) (offset log.Offset, holder string, _ error) {
+func (p partitionRound) findBound(ctx context.Context, info partition.InfoResponse) (offset log.Offset, holder reader, _ error) {
 	if info.Start >= info.HighWatermark {
-		return info.Start, "", nil
+		return info.Start, reader{}, nil
 	}
 	readers, err := p.groups.named(p.target, p.topic)
 	if err != nil {
-		return 0, "", err
+		return 0, reader{}, err
 	}
 	offset, holder, err = p.lowestCommit(ctx, readers, info)
 	if err != nil || offset <= info.Start || !p.target.Shared {
@@ -164,31 +168,41 @@ func (p partitionRound) findBound(ctx context.Context, info partition.InfoRespon
 	}
 	others, err := p.groups.readersOf(p.topic)
 	if err != nil {
-		return 0, "", err
+		return 0, reader{}, err
 	}
 	return p.lowestCommit(ctx, append(readers, others...), info)
 }
 
-// lowestCommit applies rules T1 and T5. The result is at most the stable offset, because a deletion would wait for
+// lowestCommit applies rules T1, T5 and T9. The result is at most the stable offset, because a deletion would wait for
 // the open transactions.
-func (p partitionRound) lowestCommit(ctx context.Context, readers []reader, info partition.InfoResponse) (lowest log.Offset, holder string, err error) {
+func (p partitionRound) lowestCommit(ctx context.Context, readers []reader, info partition.InfoResponse) (lowest log.Offset, holder reader, err error) {
 	for _, r := range readers {
-		commit := r.commitIn(p.log.id)
+		commit := r.firstNeeded(p.log.id, func(fingerprint uint32) bool { return p.hasWaitTopic(r.name, fingerprint) })
 		offset, err := p.router.ValidateOffset(ctx, p.target.Topic, p.log.id, commit.Offset, commit.Epoch)
 		if err == nil && offset > info.HighWatermark { // the commit may just be newer than info
 			info, err = p.requestInfo(ctx)
 		}
 		if err != nil {
-			return 0, "", fmt.Errorf("validate the commit of group %q: %w", r.name, err)
+			return 0, reader{}, fmt.Errorf("validate the commit of group %q: %w", r.name, err)
 		}
 		if offset > info.HighWatermark {
 			offset = 0
 		}
-		if holder == "" || offset < lowest {
-			lowest, holder = offset, r.name
+		if holder.name == "" || offset < lowest {
+			lowest, holder = offset, r
 		}
 	}
 	return min(lowest, info.Stable()), holder, nil
+}
+
+// hasWaitTopic reports whether a group's wait topic is the one with the given fingerprint. The grant for
+// trimming does not reveal the wait topics of other programs.
+func (p partitionRound) hasWaitTopic(group string, fingerprint uint32) bool {
+	t, visible := p.router.View.Topic(topics.WaitTopic(group, p.target.Topic))
+	if visible && handlercommit.Fingerprint(t.ID) == fingerprint {
+		return true
+	}
+	return p.router.IsFingerprintHidden(fingerprint)
 }
 
 func (p partitionRound) requestInfo(ctx context.Context) (info partition.InfoResponse, err error) {

@@ -40,6 +40,12 @@ type Stall struct {
 	Topic string
 	Group string // holds the records, unless Err is set
 	Err   error
+
+	// Running means that Group has a member for the topic. It may then be healthy, and busy with a
+	// long job at Offset of Partition.
+	Running   bool
+	Partition samsa.PartitionID
+	Offset    samsa.Offset
 }
 
 // A Trimmer deletes the finished records of its targets. It is safe for concurrent use.
@@ -129,7 +135,7 @@ func (t *Trimmer) step(ctx context.Context) (next need) {
 			o.stalledSince = time.Now()
 		}
 		outcomes[tp] = o
-		t.reportIfDue(tp.Topic, o)
+		t.reportIfDue(tp, o)
 		switch {
 		case o.err != nil, o.bound.offset > o.start:
 			next = afterDelay
@@ -141,13 +147,13 @@ func (t *Trimmer) step(ctx context.Context) (next need) {
 	return next
 }
 
-func (t *Trimmer) reportIfDue(topic string, o outcome) {
+func (t *Trimmer) reportIfDue(tp samsa.TopicPartition, o outcome) {
 	limit := reportInterval
 	if o.shared && errors.Is(o.err, samsa.ErrDenied) {
 		limit = denialGrace
 	}
-	if time.Since(o.stalledSince) > limit && time.Since(t.reportedAt[topic]) > reportInterval {
-		t.reportedAt[topic] = time.Now()
-		t.report(Stall{Topic: topic, Group: o.holder, Err: o.err})
+	if time.Since(o.stalledSince) > limit && time.Since(t.reportedAt[tp.Topic]) > reportInterval {
+		t.reportedAt[tp.Topic] = time.Now()
+		t.report(Stall{Topic: tp.Topic, Group: o.holder, Err: o.err, Running: o.holderRuns, Partition: tp.Partition, Offset: o.bound.offset})
 	}
 }

@@ -61,6 +61,8 @@ type Round struct {
 	Paused string // if set, why no job can be delivered
 	Target Target
 
+	MaxBytes int // lowers the budget of each stage, unless it is 0
+
 	Deliveries []Entry
 	Rejected   []Entry  // the jobs whose delivery has failed for the first time
 	Writes     []Write  // one per key; Checkpoint sorts them
@@ -75,7 +77,7 @@ type Round struct {
 }
 
 // Full reports whether further commands should wait for the next round.
-func (r *Round) Full() bool { return r.bytes >= stageBytes }
+func (r *Round) Full() bool { return r.bytes >= min(cmp.Or(r.MaxBytes, stageBytes), stageBytes) }
 
 // Apply applies the next command.
 func (r *Round) Apply(c Command) (err error) {

@@ -214,13 +214,15 @@ func TestRoundWritesJobsInOrderOfDueTime(t *testing.T) {
 	require.Equal(t, []log.Offset{1, 2}, f.index.Due(29, 9))
 }
 
-func TestRoundIsFullAfterMaxCommands(t *testing.T) {
-	var r Round
-	for range MaxCommands {
-		require.False(t, r.Full())
-		r.Refuse(Command{}, "malformed")
+func TestRoundIsFullAtTheLowerOfItsLimits(t *testing.T) {
+	for maxBytes, commands := range map[int]int{0: MaxCommands, 2 * stageBytes: MaxCommands, 3 * stepBytes: 3} {
+		r := Round{MaxBytes: maxBytes}
+		for range commands {
+			require.False(t, r.Full())
+			r.Refuse(Command{}, "malformed")
+		}
+		require.True(t, r.Full())
 	}
-	require.True(t, r.Full())
 }
 
 func TestRoundDeliversOnlyJobsThatAreDueAtTheBarrierAndNow(t *testing.T) {

@@ -1,0 +1,9 @@
+package drain
+
+import (
+	"testing"
+
+	"github.com/samsalog/samsa/internal/sample"
+)
+
+func TestMain(m *testing.M) { sample.RunOnOneThread(m) }
