@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
@@ -85,12 +84,8 @@ func (c *partitionCopy) reset(start log.Offset) {
 
 // skipTo applies a log start offset.
 func (c *partitionCopy) skipTo(start log.Offset) {
-	role := roleOf(c.point, c.topic)
-	finished := role == topics.Requeue || role == topics.Forward || role == topics.JobCommands || role.OfProcess() // their readers delete finished records
-	if start > c.part.End && !c.fresh[c.id] && !finished && time.Since(c.warnedAboutMissed) >= warningInterval {
-		c.warnedAboutMissed = time.Now()
-		c.cfg.Logger.Warn("records deleted before their backup",
-			"archive", c.store.String(), "topic", c.topic.Config.Name, "partition", c.id.Partition, "from", c.part.End, "to", start)
+	if start > c.part.End && !c.fresh[c.id] {
+		c.recordMissed(c.id, archive.Range{First: c.part.End, Next: start})
 	}
 	c.part.DeleteBefore(start)
 }

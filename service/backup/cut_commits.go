@@ -73,6 +73,9 @@ func readGroupCommits(ctx context.Context, r *cluster.Router, group string) ([]a
 	if err != nil {
 		return nil, err
 	}
+	if info.Share && r.IsKafka() { // its commits would restore a consumer group, which would take its name
+		return nil, nil
+	}
 	answers := info.Commits
 	if uncommitted := uncommittedPartitions(r, answers); len(uncommitted) > 0 {
 		more, err := fetchOffsets(ctx, r, offsets.FetchRequest{Group: group, MemberEpoch: offsets.NoMember, Partitions: uncommitted})

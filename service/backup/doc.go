@@ -41,7 +41,7 @@
 //   - B4. The ends are read again if compaction may have removed a record in favor of one behind them.
 //   - B5. A partition is copied anew if tombstones were removed before the archive had them.
 //   - B6. If records were deleted before the archive had them, the copy continues at the log start. If
-//     that has passed a commit, the commits and the ends are read again.
+//     that has passed the first record that a commit needs, the commits and the ends are read again.
 //   - B7. A partition is copied anew if its log no longer has the last archived batch, or has records
 //     between that and the archived end. Earlier points keep the earlier branch.
 //   - B8. Every point has the cluster's ACLs. No point is made while they could hide a topic or a group

@@ -27,9 +27,10 @@ type draft struct {
 	meter    *meter
 	savedAt  time.Time
 
-	fresh            map[partition.ID]bool      // the partitions whose copy began in this draft
-	checked          map[partition.ID]log.Epoch // becomes writer.checkedEpochs
-	lastSaved        archive.Header             // the archive's newest point when the draft began
+	fresh            map[partition.ID]bool          // the partitions whose copy began in this draft
+	checked          map[partition.ID]log.Epoch     // becomes writer.checkedEpochs
+	missed           map[partition.ID]archive.Range // deleted before they were copied
+	lastSaved        archive.Header                 // the archive's newest point when the draft began
 	rewriteBudget    int64
 	compactedPastCut bool
 	diverged         bool                        // it has copied records of transactions, or has begun to copy a log anew
@@ -46,9 +47,11 @@ func (w *writer) makePoint(ctx context.Context, rewriteBudget int64) (time.Time,
 		writer: w, point: cmp.Or(w.head.point, &archive.Point{}), buffers: make(chan []byte, storeParallelism+1),
 		meter: newMeter(w.cfg.Progress, Copying, 0), savedAt: time.Now(), lastSaved: w.head.header, rewriteBudget: rewriteBudget,
 		fresh: make(map[partition.ID]bool), checked: make(map[partition.ID]log.Epoch), overtakenUntil: make(map[partition.ID]log.Offset),
+		missed: make(map[partition.ID]archive.Range),
 	}
 	d.uploader = newUploader(ctx, w.repository, w.head.number+1, d.buffers)
 	defer func() { d.uploader.discard(ctx) }()
+	defer d.warnAboutMissedRecords() // even a draft that fails may have saved its progress
 	var incomplete error
 	for attempt := 1; ; attempt++ {
 		c, err := w.cutBetweenCommits(ctx, d.point.Commits)
@@ -156,7 +159,11 @@ func deletedPastCommit(before, after *archive.Point) bool {
 	old, current := before.TopicsByID(), after.TopicsByID()
 	for _, c := range after.Commits {
 		from, to := old[c.ID.Topic].Partitions[c.ID.Partition].Start, current[c.ID.Topic].Partitions[c.ID.Partition].Start
-		if c.Offset == archive.FromStart && from < to || from <= c.Offset && c.Offset < to {
+		if from >= to {
+			continue
+		}
+		needed := after.FirstNeeded(c, current[c.ID.Topic])
+		if needed == archive.FromStart || (from <= needed && needed < to) {
 			return true
 		}
 	}

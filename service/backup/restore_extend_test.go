@@ -106,6 +106,10 @@ func TestRecoverRefusesToOmitRecordsOfALongOutage(t *testing.T) {
 		`group "late" has begun`: func(c *fixture) {
 			require.NoError(c, c.client.Group("late").Commit(c.ctx, position("orders", 0, 1, "")))
 		},
+		`"orders" has deleted records`: func(c *fixture) { // the commit stays at the first of them
+			c.handleBehindWaitingJob()
+			c.deleteOrdersBefore(3)
+		},
 		`that group "mail" would have to read again`: func(c *fixture) {
 			c.send("orders", 0, "deleted")
 			c.handleFor(5*time.Second, "orders", succeed)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -42,18 +44,28 @@ func (p *Point) Extend(later *Point, holdsProgress func(*Topic) bool) (*Point, e
 		from := before.Start
 		switch i, found := slices.BinarySearchFunc(p.Commits, c, Commit.Compare); {
 		case found:
-			from = max(from, p.Commits[i].Offset)
+			from = max(from, p.FirstNeeded(p.Commits[i], old[t.ID]))
 		case len(before.Extents) > 0 && c.Offset != FromStart && c.Offset != from:
 			return nil, fmt.Errorf("group %q has begun to read topic %q at an unknown offset", c.Group, t.Config.Name)
 		default:
 			e.Commits = append(e.Commits, Commit{Group: c.Group, ID: c.ID, Offset: FromStart, Epoch: log.NoEpoch, GroupCreated: c.GroupCreated})
 		}
-		if from < min(c.Offset, t.Partition(int(c.ID.Partition)).Start) {
+		if from < min(later.FirstNeeded(c, t), t.Partition(int(c.ID.Partition)).Start) {
 			return nil, fmt.Errorf("topic %q has deleted records that group %q would have to read again", t.Config.Name, c.Group)
 		}
 	}
 	slices.SortFunc(e.Commits, Commit.Compare)
 	return e, nil
+}
+
+// FirstNeeded returns FromStart, or the first offset of t that the group of c reads after a restore of p.
+// That passes the jobs that have a copy in a wait topic of p.
+func (p *Point) FirstNeeded(c Commit, t *Topic) log.Offset {
+	wait := p.Topic(topics.WaitTopic(c.Group, t.Config.Name))
+	if wait == nil {
+		return c.Offset
+	}
+	return handlercommit.FirstNeededOffset(c.Metadata, c.Offset, wait.ID)
 }
 
 // Partition returns an empty partition if t is nil or lacks the given one.
