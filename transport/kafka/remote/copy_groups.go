@@ -109,7 +109,7 @@ func (g *groupCopy) readPositions(ctx context.Context, t partition.Topic, info g
 		if c.ID.Topic != t.ID || int(c.ID.Partition) >= len(g.positions) {
 			continue
 		}
-		pos := samsa.Position{Offset: c.Commit.Offset, Metadata: c.Commit.Metadata}
+		pos := samsa.Position{Offset: c.Commit.Offset, Metadata: c.Commit.CommitterMetadata()}
 		switch {
 		case info.Share: // its commits would create a consumer group, which would take its name
 			return false, errors.New("it is a share group, whose progress cannot be copied; let it finish its records, and delete it")
@@ -226,7 +226,7 @@ func (g *groupCopy) checkTargetGroup(ctx context.Context, t *topicCopy) error {
 			continue
 		}
 		p := t.partitions[c.ID.Partition]
-		has, want := samsa.Position{Offset: c.Commit.Offset, Metadata: c.Commit.Metadata}, g.translated(p)
+		has, want := samsa.Position{Offset: c.Commit.Offset, Metadata: c.Commit.CommitterMetadata()}, g.translated(p)
 		switch {
 		case has == want:
 		case p.target.isEmpty() && group.IsRequeueTopic(g.name, t.name) && has.Offset > 0 && p.missing > 0: // handlers delete finished records

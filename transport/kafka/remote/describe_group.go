@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -25,16 +26,24 @@ type groupDescription struct {
 func (l *clusterConn) describeGroup(ctx context.Context, r group.DescribeRequest) (group.DescribeResponse, error) {
 	described, err := l.describeMembers(ctx, r.Group)
 	result := described.DescribeResponse
-	if err != nil || isErrorExcept(result.Code, partition.UnknownGroup) {
+	if err != nil || (isErrorExcept(result.Code, partition.UnknownGroup) && !result.Info.MembersHidden) {
 		return result, err
 	}
-	commits, err := l.fetchOffsets(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
+	var commits offsets.FetchResponse
+	if result.Info.Share {
+		commits, result.Info.Unstarted, err = l.fetchShareOffsets(ctx, r.Group)
+	} else {
+		commits, err = l.fetchOffsets(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
+	}
 	switch {
 	case err != nil:
 		return result, err
 	case isErrorExcept(commits.Code):
 		return group.DescribeResponse{Code: commits.Code}, nil
-	case len(result.Info.Members) == 0 && len(commits.Partitions) == 0:
+	case result.Info.MembersHidden:
+		result.Info.Commits = commits.Partitions
+		return result, nil
+	case len(result.Info.Members)+len(result.Info.Unstarted)+len(commits.Partitions)+len(commits.Pending) == 0:
 		return group.DescribeResponse{Code: partition.UnknownGroup}, nil
 	}
 	result.Code, result.Info.Group, result.Info.Commits = partition.OK, r.Group, commits.Partitions
@@ -70,20 +79,41 @@ func (l *clusterConn) unstartedPartitions(commits []offsets.FetchAnswer) (unstar
 }
 
 // describeMembers describes a group without its offsets. Each group protocol has its own request, to
-// which the groups of the other protocol are unknown.
+// which the groups of the other protocols are unknown.
 func (l *clusterConn) describeMembers(ctx context.Context, name string) (groupDescription, error) {
 	result, err := l.describeConsumerGroup(ctx, name)
 	if err == nil && result.Code == partition.UnknownGroup {
-		return l.describeClassicGroup(ctx, name)
+		result, err = l.describeClassicGroup(ctx, name)
+	}
+	if err == nil && result.Code == partition.UnknownGroup {
+		return l.describeNewerGroup(ctx, name)
 	}
 	return result, err
 }
 
-// groupStatuses maps the group states of both protocols. Any other state means that the group is
+// newDescribeResponse combines the error code of a described group with its members. Kafka denies
+// the description as a whole if a member has a topic that the client may not describe.
+func newDescribeResponse(errorCode int16, info group.Info) group.DescribeResponse {
+	info.MembersHidden = errorCode == kerr.TopicAuthorizationFailed.Code
+	if errorCode != 0 && !info.MembersHidden {
+		info = group.Info{}
+	}
+	return group.DescribeResponse{Code: toSamsaErrorCode(errorCode), Info: info}
+}
+
+func partitionIDs(topic partition.UUID, numbers []int32) []partition.ID {
+	ids := make([]partition.ID, len(numbers))
+	for i, n := range numbers {
+		ids[i] = partition.ID{Topic: topic, Partition: partition.PartitionID(n)}
+	}
+	return ids
+}
+
+// groupStatuses maps the group states of all protocols. Any other state means that the group is
 // empty.
 var groupStatuses = map[string]group.Status{
 	"Assigning": group.Assigning, "Reconciling": group.Reconciling, "Stable": group.Settled,
-	"PreparingRebalance": group.Assigning, "CompletingRebalance": group.Reconciling,
+	"PreparingRebalance": group.Assigning, "CompletingRebalance": group.Reconciling, "NotReady": group.Assigning,
 }
 
 func (l *clusterConn) describeConsumerGroup(ctx context.Context, name string) (groupDescription, error) {
@@ -106,7 +136,7 @@ func (l *clusterConn) describeConsumerGroup(ctx context.Context, name string) (g
 			described.patterns = append(described.patterns, pattern)
 		}
 	}
-	described.DescribeResponse = group.DescribeResponse{Code: toSamsaErrorCode(g.ErrorCode), Info: info}
+	described.DescribeResponse = newDescribeResponse(g.ErrorCode, info)
 	return described, nil
 }
 
@@ -115,9 +145,7 @@ func (l *clusterConn) describeConsumerGroup(ctx context.Context, name string) (g
 func convertMember(m *kmsg.ConsumerGroupDescribeResponseGroupMember, epoch group.GroupEpoch) group.MemberInfo {
 	ids := func(a kmsg.Assignment) (all []partition.ID) {
 		for _, t := range a.TopicPartitions {
-			for _, p := range t.Partitions {
-				all = append(all, partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p)})
-			}
+			all = append(all, partitionIDs(t.TopicID, t.Partitions)...)
 		}
 		slices.SortFunc(all, offsets.CompareID)
 		return all
@@ -163,7 +191,7 @@ func (l *clusterConn) describeClassicGroup(ctx context.Context, name string) (gr
 		described.topicsHidden = described.topicsHidden || !topicsKnown
 		info.Members = append(info.Members, member)
 	}
-	described.DescribeResponse = group.DescribeResponse{Code: toSamsaErrorCode(g.ErrorCode), Info: info}
+	described.DescribeResponse = newDescribeResponse(g.ErrorCode, info)
 	return described, nil
 }
 
@@ -193,9 +221,7 @@ func (l *clusterConn) classicAssignment(ctx context.Context, encoded []byte) (id
 				continue
 			}
 		}
-		for _, p := range t.Partitions {
-			ids = append(ids, partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p)})
-		}
+		ids = append(ids, partitionIDs(topic.ID, t.Partitions)...)
 	}
 	slices.SortFunc(ids, offsets.CompareID)
 	return ids, nil

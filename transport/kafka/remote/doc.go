@@ -44,6 +44,7 @@
 //   - Each consumer has its own connection to each broker that it reads from. Producers share up to
 //     16 connections per broker and acks level.
 //   - Kafka has the assignors uniform and range.
+//   - Share groups can be described, but only Kafka's tools can reset or delete them.
 //   - Without the DescribeConfigs permission for a topic, its settings are reported as zero, and
 //     CreateTopic compares only Partitions, Replicas and KeyHash with an existing topic. Handlers
 //     then warn at each start that requeued dead letters can expire.

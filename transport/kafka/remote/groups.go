@@ -70,6 +70,9 @@ func (l *clusterConn) commitOrDeleteOffsets(ctx context.Context, r offsets.Commi
 		if len(described.Info.Members) > 0 && (r.Mode != offsets.DeleteIfUnused || l.subscribesToAny(described, r.Partitions)) {
 			return offsets.CommitResponse{Code: partition.GroupNotEmpty}, nil
 		}
+		if described.Info.Share { // only Kafka's tools delete its offsets
+			return offsets.CommitResponse{Code: partition.Unsupported}, nil
+		}
 	}
 	all := offsets.CommitResponse{Partitions: make([]partition.Code, len(r.Partitions))}
 	for _, remove := range []bool{false, true} {

@@ -25,6 +25,14 @@ func TestDropFreesJobIDOnKafkaOnlyForTheOnlyReader(t *testing.T) {
 		"other group": {func(ctx context.Context, t *testing.T, v *virtualKafka) {
 			require.NoError(t, v.dial().Group("billing").Reset(ctx, samsa.StartLatest, "jobs"))
 		}, service.ErrRepeatedJob},
+		"cluster is hidden": {func(_ context.Context, _ *testing.T, v *virtualKafka) {
+			v.ControlKey(int16(kmsg.DescribeCluster), func(r kmsg.Request) (kmsg.Response, error, bool) {
+				v.KeepControl()
+				resp := r.ResponseKind().(*kmsg.DescribeClusterResponse)
+				resp.ClusterAuthorizedOperations = 0
+				return resp, nil, true
+			})
+		}, service.ErrRepeatedJob},
 		"other groups are hidden": {func(_ context.Context, _ *testing.T, v *virtualKafka) {
 			v.ControlKey(int16(kmsg.ConsumerGroupDescribe), func(r kmsg.Request) (kmsg.Response, error, bool) {
 				v.KeepControl()

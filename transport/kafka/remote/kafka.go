@@ -140,8 +140,7 @@ func (l *clusterConn) dispatchRequest(ctx context.Context, to transport.Addr, f 
 			return l.metadata.serveMetadata(ctx, to, r)
 		})
 	case protocol.SyncMetadata.Kind:
-		resp, err := l.metadata.adminChangeResponse(l.metadata.refresh(ctx))
-		return protocol.SyncMetadata.ResponseFrame(resp, nil), err
+		return decodeAndServeRequest(ctx, f, protocol.SyncMetadata, l.syncMetadata)
 	case protocol.Produce.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.Produce, func(ctx context.Context, r partition.ProduceRequest) (partition.ProduceResponse, error) {
 			if len(f.Data) != 1 || len(f.Data[0]) < log.BatchOverhead {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
@@ -35,6 +36,8 @@ func (l *clusterConn) serveAdminRequest(ctx context.Context, f transport.Frame) 
 		protocol.Resize.Kind, protocol.RemoveBroker.Kind:
 		resp := partition.ChangeResponse{Code: partition.Unsupported, Text: useKafkaTools}
 		return protocol.Reassign.ResponseFrame(resp, nil), nil
+	case protocol.ShareGroup.Kind:
+		return protocol.ShareGroup.ResponseFrame(share.Response{Code: partition.Unsupported}, nil), nil
 	case protocol.Ping.Kind:
 		return transport.Frame{}, nil
 	default:
