@@ -87,7 +87,7 @@ func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error],
 		}
 		return r.followFromOffset(c, samsa.PartitionID(r.partition), off), nil
 	}
-	start, err := parseStartPosition(r.from)
+	start, err := cli.ParseStartPosition(r.from)
 	if err != nil {
 		return nil, cli.UsageError("-from: " + err.Error())
 	}
@@ -112,7 +112,7 @@ func (r *consumeOptions) reader(id samsa.PartitionID) *samsa.Partition {
 
 // resolve is like [invocation.resolveAll] for the selected partitions, but with -uncommitted all
 // offsets count as stable.
-func (r *consumeOptions) resolve(c *invocation, pos position) ([]resolvedPosition, error) {
+func (r *consumeOptions) resolve(c *invocation, pos cli.Position) ([]resolvedPosition, error) {
 	var readers []namedPartition
 	for _, p := range r.partitions {
 		readers = append(readers, namedPartition{r.reader(p.ID()), r.topic.Name()})
@@ -121,7 +121,7 @@ func (r *consumeOptions) resolve(c *invocation, pos position) ([]resolvedPositio
 	if r.uncommitted {
 		for i := range all {
 			all[i].stable = all[i].end
-			if pos.isEnd {
+			if pos.IsEnd {
 				all[i].offset = all[i].end
 			}
 		}
@@ -131,8 +131,8 @@ func (r *consumeOptions) resolve(c *invocation, pos position) ([]resolvedPositio
 
 // warnIfHeldBack tells the user if an open transaction makes the output end early. at is
 // the resolved value of until.
-func (r *consumeOptions) warnIfHeldBack(c *invocation, until position, at resolvedPosition, id samsa.PartitionID) {
-	if !until.isOffset && at.offset == at.stable && at.stable < at.end {
+func (r *consumeOptions) warnIfHeldBack(c *invocation, until cli.Position, at resolvedPosition, id samsa.PartitionID) {
+	if !until.IsOffset && at.offset == at.stable && at.stable < at.end {
 		c.Warn("%s/%d is read up to offset %d, where a transaction is open; see samsa transaction list, or add -uncommitted", r.topic.Name(), id, at.stable)
 	}
 }
@@ -145,12 +145,12 @@ func (r *consumeOptions) parseOffset(text string) (samsa.Offset, bool) {
 }
 
 // parseBound parses text, the value of the named flag.
-func (r *consumeOptions) parseBound(name, text string) (position, error) {
-	pos, err := parsePosition(text)
+func (r *consumeOptions) parseBound(name, text string) (cli.Position, error) {
+	pos, err := cli.ParsePosition(text)
 	switch {
 	case err != nil:
 		return pos, cli.UsageError(name + ": " + err.Error())
-	case pos.isOffset && r.partition < 0:
+	case pos.IsOffset && r.partition < 0:
 		return pos, errNeedsPartition
 	}
 	return pos, nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // keyIndexTimeout is how long "consume -key" waits for one response before it scans instead.
@@ -78,8 +79,8 @@ func (r *consumeOptions) followAfterIndex(c *invocation, consumer *samsa.Consume
 // resolveStartsForIndex resolves r.from in each selected partition. A partition that does not
 // respond gets an empty range, which leaves it to the consumer.
 func (r *consumeOptions) resolveStartsForIndex(c *invocation) []resolvedPosition {
-	from, err := parsePosition(r.from)
-	if r.keyIndex == nil || err != nil || from.isEnd {
+	from, err := cli.ParsePosition(r.from)
+	if r.keyIndex == nil || err != nil || from.IsEnd {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.interruptCtx, keyIndexTimeout)
@@ -87,7 +88,7 @@ func (r *consumeOptions) resolveStartsForIndex(c *invocation) []resolvedPosition
 	partitions := r.named()
 	starts := make([]resolvedPosition, len(partitions))
 	_ = parallel.Do(ctx, parallel.Numbers[int](len(partitions)), func(ctx context.Context, i int) error {
-		if at, err := from.resolve(ctx, partitions[i]); err == nil {
+		if at, err := resolvePosition(ctx, from, partitions[i]); err == nil {
 			starts[i] = at
 		}
 		return nil

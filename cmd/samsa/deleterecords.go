@@ -23,7 +23,7 @@ func deleteRecords(f *flagSet) func(*invocation) error {
 		if *before == "" {
 			return cli.UsageError("which records? Give -before with an offset, a time, or end")
 		}
-		pos, err := parsePosition(*before)
+		pos, err := cli.ParsePosition(*before)
 		if err != nil {
 			return cli.UsageError("-before: " + err.Error())
 		}
@@ -31,8 +31,8 @@ func deleteRecords(f *flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
-		if pos.isOffset && len(s.partitions) > 1 {
-			return offsetNeedsPartitionError("-before", pos.offset)
+		if pos.IsOffset && len(s.partitions) > 1 {
+			return offsetNeedsPartitionError("-before", pos.Offset)
 		}
 		plan, err := c.planRecordDeletions(s, pos)
 		if err != nil {
@@ -88,7 +88,7 @@ func (c *invocation) applyRecordDeletions(topic *samsa.Topic, plan []recordDelet
 
 // planRecordDeletions resolves the position to offsets, so that records that arrive during the
 // confirmation are kept. It omits partitions with nothing to delete.
-func (c *invocation) planRecordDeletions(s selection, before position) (plan []recordDeletion, err error) {
+func (c *invocation) planRecordDeletions(s selection, before cli.Position) (plan []recordDeletion, err error) {
 	partitions := s.named()
 	resolved, err := c.resolveAll(before, partitions)
 	if err != nil {

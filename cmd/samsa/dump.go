@@ -22,7 +22,7 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 	start := f.String("from", "0", "begin at this `offset`, or at start (earliest)")
 	return func(c *invocation) error {
 		from, err := cli.ParseInt(*start, 64)
-		if at, bad := parseStartPosition(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
+		if at, bad := cli.ParseStartPosition(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
 			return cli.UsageError(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
 		}
 		c.warnOfLeadingZero("-from", *start)

@@ -105,7 +105,7 @@ func FuzzInput(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		_, _ = cli.ParseSize(text)
-		_, _ = parseStartPosition(text)
+		_, _ = cli.ParseStartPosition(text)
 		findCommand(strings.Fields(text))
 		if d, err := cli.ParseDuration(text); err == nil && d < 0 {
 			require.Contains(t, text, "-")

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -17,7 +18,7 @@ func resetGroup(f *flagSet) func(*invocation) error {
 	to := f.String("to", "", "where to go on: "+startPositionUsage+"; or an offset, for one partition")
 	partition := f.Int("partition", -1, "reset only this `partition` of the topic; -1 means all")
 	return func(c *invocation) error {
-		pos, err := parsePosition(*to)
+		pos, err := cli.ParsePosition(*to)
 		if err != nil {
 			return cli.UsageError("-to: " + err.Error())
 		}
@@ -28,8 +29,8 @@ func resetGroup(f *flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
-		if pos.isOffset && len(partitions) != 1 {
-			return offsetNeedsPartitionError("-to", pos.offset)
+		if pos.IsOffset && len(partitions) != 1 {
+			return offsetNeedsPartitionError("-to", pos.Offset)
 		}
 		g := c.client.Group(c.args[0])
 		info, err := g.Info(c.ctx)
@@ -79,16 +80,19 @@ func (c *invocation) findPartitions(args []string, partition int) (all []namedPa
 
 // resolveReset returns the offsets to commit in the given partitions or, if there are none, in all topics of
 // the group.
-func (c *invocation) resolveReset(g *samsa.Group, pos position, partitions []namedPartition) ([]samsa.Position, error) {
+func (c *invocation) resolveReset(g *samsa.Group, pos cli.Position, partitions []namedPartition) ([]samsa.Position, error) {
 	if len(partitions) == 0 {
-		return g.Positions(c.ctx, pos.start())
+		return g.Positions(c.ctx, pos.Start())
 	}
 	return parallel.Map(c.ctx, partitions, func(ctx context.Context, p namedPartition) (samsa.Position, error) {
-		at, err := pos.resolve(ctx, p)
-		if err == nil && pos.isOffset && (at.offset < at.start || at.offset > at.end) { // the group would silently start elsewhere
+		if !pos.IsOffset {
+			return unexported.ResetPosition(ctx, p.Partition, pos.Start())
+		}
+		at, err := resolvePosition(ctx, pos, p)
+		if err == nil && (at.offset < at.start || at.offset > at.end) { // the group would silently start elsewhere
 			err = fmt.Errorf("offset %d is not in %s; give one from %d to %d", at.offset, p, at.start, at.end)
 		}
-		return samsa.Position{TopicPartition: p.topicPartition(), Offset: at.offset, Epoch: log.NoEpoch}, err
+		return samsa.Position{TopicPartition: p.topicPartition(), Offset: at.offset, Epoch: log.NoEpoch}, err // Commit adds the epoch
 	})
 }
 
