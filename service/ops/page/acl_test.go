@@ -34,7 +34,9 @@ func withEnforcedACLs(t *testing.T, test func(t *testing.T, admin *testSite, as 
 		defer pages.Close()
 		test(t, admin, func(login string) *testSite {
 			return &testSite{t, admin.client, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				r.Header.Set("Samsa-Refresh", "1") // accepts cached data
+				if !r.URL.Query().Has("error") { // a refresh has no outcome
+					r.Header.Set("Samsa-Refresh", "1") // accepts cached data
+				}
 				pages.ServeHTTP(w, host.WithLogin(r, login))
 			})}
 		})
@@ -57,6 +59,7 @@ func TestACLsCoverEveryRoute(t *testing.T) {
 		"flow":    {"?flow", "orders", 200},
 		"value":   {"?value&topic=orders&partition=0&offset=0", "secret-value", 403},
 		"group":   {"?group=mail", "orders", 403},
+		"reset":   {"?group=mail&reset=end", "orders", 403},
 		"letters": {"?letters=mail", "secret-error", 403},
 		"send":    {"?send&topic=orders", "<textarea", 403},
 		"tail":    {"?tail&topic=orders", "secret-value", 403},
@@ -130,7 +133,7 @@ func TestACLsCoverEveryAction(t *testing.T) {
 			{page.Drop, url.Values{"group": {"mail"}, "letter": {"orders/0@0"}}},
 			{page.PauseGroup, url.Values{"group": {"idle"}}},
 			{page.ResumeGroup, url.Values{"group": {"idle"}}},
-			{page.ResetGroup, url.Values{"group": {"idle"}, "to": {"end"}}},
+			{page.ResetGroup, formIn(as("ann").get(200, "group", "idle", "reset", "end"), page.ResetGroup)},
 			{page.DeleteGroup, url.Values{"group": {"idle"}}},
 			{page.SendRecord, url.Values{"topic": {"orders"}, "value": {"tea"}}},
 			{page.MoveLeader, url.Values{"topic": {"orders"}, "partition": {"0"}, "to": {fmt.Sprint(orders.Leader%3 + 1)}}},

@@ -3,8 +3,10 @@ package page
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
@@ -53,97 +55,129 @@ const (
 // rejected it, or the request was cross-origin.
 type forbiddenError struct{ error }
 
-// serveAction performs the action in a posted form, and redirects to the view that shows its effect.
+var errReadOnly = forbiddenError{errors.New("This page only shows the cluster. Its program allows no changes.")}
+
+// serveAction performs the action in a posted form, and redirects to the view that shows its outcome. A reload
+// of that view repeats nothing.
 func (p *server) serveAction(ctx context.Context, w http.ResponseWriter, r *http.Request) {
 	if err := checkOrigin(r); err != nil {
-		p.render(w, view{}, forbiddenError{err})
+		p.render(w, r, view{}, forbiddenError{err})
 		return
 	}
 	if err := r.ParseForm(); err != nil {
-		p.render(w, view{}, inputError("This form is damaged: "+err.Error()))
+		p.render(w, r, view{}, inputError("This form is damaged: "+err.Error()))
 		return
 	}
 	form := r.PostForm
 	a := Action{Kind: Kind(form.Get("action")), Group: form.Get("group"), Topic: form.Get("topic"), Member: form.Get("member"), Transaction: form.Get("transaction")}
-	next, err := p.performAction(ctx, r, a)
-	switch {
-	case err == nil:
-		w.Header().Set("Location", "?"+next.Encode()) // relative, because a proxy may have rewritten the path
-		w.WriteHeader(http.StatusSeeOther)
-	case a.Kind == SendRecord && p.canSend(): // keep the visitor's input
-		f := parseSendForm(form)
-		f.Error = err.Error()
-		p.render(w, f.view(), err)
-	default:
-		p.render(w, view{}, err)
-	}
-}
-
-// actions returns the function that performs a, for each kind that it may have.
-func (p *server) actions(ctx context.Context, r *http.Request, a *Action) map[Kind]func() (query, error) {
-	form := r.PostForm
-	letters, group := query{"letters": {a.Group}}, query{"group": {a.Group}}
-	return map[Kind]func() (query, error){
-		SendBack:    func() (query, error) { return letters, p.applyToDeadLetters(ctx, form, handle.SendBack) },
-		Drop:        func() (query, error) { return p.dropDeadLetters(ctx, form) },
-		ResetGroup:  func() (query, error) { return group, p.resetGroup(ctx, form) },
-		DeleteGroup: func() (query, error) { return nil, p.Client.Group(a.Group).Delete(ctx) },
-		EvictMember: func() (query, error) { return group, p.Client.Group(a.Group).Evict(ctx, a.Member) },
-		PauseGroup:  func() (query, error) { return group, p.pauseGroup(ctx, a.Group) },
-		ResumeGroup: func() (query, error) { return group, jobs.Resume(ctx, p.Client, a.Group) },
-		MoveLeader:  func() (query, error) { return query{"topic": {a.Topic}}, p.moveLeader(ctx, form) },
-		SendRecord:  func() (query, error) { return p.sendRecord(ctx, form) },
-		RunJob:      func() (query, error) { return p.changeJob(ctx, *a, r.URL.Query()) },
-		CancelJob:   func() (query, error) { return p.changeJob(ctx, *a, r.URL.Query()) },
-		RunCron:     func() (query, error) { return p.runCron(ctx, a.Group) },
-
-		AbortTransaction: func() (query, error) { return nil, p.Client.AbortTransaction(ctx, a.Transaction) },
-	}
-}
-
-// performAction authorizes and performs an action, whose arguments are in the form of r. It returns
-// the query of the view to redirect to.
-func (p *server) performAction(ctx context.Context, r *http.Request, a Action) (next query, err error) {
-	do, ok := p.actions(ctx, r, &a)[a.Kind]
-	switch {
-	case !ok:
-		return nil, inputError("This page has no such action.")
-	case p.Allow == nil:
-		return nil, forbiddenError{inputError("This page only shows the cluster. Its program allows no changes.")}
-	case a.Kind == SendRecord && !p.EnableSend:
-		return nil, errSendDisabled
-	case a.Kind == RunCron && !p.EnableJobActions:
-		return nil, errJobActionsDisabled
-	case (a.Kind == PauseGroup || a.Kind == ResumeGroup) && !p.EnablePause:
-		return nil, forbiddenError{inputError("This page does not pause or resume groups. Its program must set EnablePause in page.Config.")}
-	case a.Kind == RunJob || a.Kind == CancelJob:
-		if err := p.identifyJob(ctx, &a, r.PostForm.Get("job")); err != nil {
-			return nil, err
+	o := p.submissions.once(form, func() outcome {
+		o, err := p.performAction(ctx, r, a)
+		if err != nil {
+			return p.submissions.fail(form, o, err)
 		}
+		return o
+	})
+	next := p.viewAfter(a, o, r.URL.Query())
+	o.addTo(next)
+	w.Header().Set("Location", "?"+next.Encode()) // relative, because a proxy may have rewritten the path
+	w.WriteHeader(http.StatusSeeOther)
+}
+
+// viewAfter returns the query of the view that follows an action. After a failure, that view has the form.
+// A list keeps the filter and the page of the view from which the form was sent.
+func (p *server) viewAfter(a Action, o outcome, from query) query {
+	list := func(param string, kept ...string) query {
+		q := query{param: {a.Group}}
+		for _, name := range kept {
+			if value := from.Get(name); value != "" {
+				q.Set(name, value)
+			}
+		}
+		return q
 	}
-	if err := p.Allow(r, a); err != nil {
-		return nil, forbiddenError{err}
+	succeeded := o.Error == ""
+	switch {
+	case a.Kind == SendBack, a.Kind == Drop:
+		return list("letters", "name", "key", "from")
+	case a.Kind == RunJob, a.Kind == CancelJob:
+		return list("jobs", "state", "id", "after")
+	case a.Kind == SendRecord && succeeded && p.ShowRecords:
+		return query{"topic": {a.Topic}, "records": {""}, "only": {fmt.Sprintf("%d.%d", o.Numbers[0], o.Numbers[1])}}
+	case a.Kind == SendRecord:
+		return query{"topic": {a.Topic}, "send": {""}}
+	case a.Kind == MoveLeader:
+		return query{"topic": {a.Topic}}
+	case a.Kind == DeleteGroup && succeeded, a.Group == "":
+		return query{}
+	}
+	return query{"group": {a.Group}}
+}
+
+// actions returns the function that performs a, for each kind that it may have. The outcome that comes
+// with an error describes the part that was completed.
+func (p *server) actions(ctx context.Context, form query, a *Action) map[Kind]func() (outcome, error) {
+	done := func(err error) (outcome, error) {
+		if err != nil {
+			return outcome{}, err
+		}
+		return outcome{Code: string(a.Kind)}, nil
+	}
+	return map[Kind]func() (outcome, error){
+		SendBack:    func() (outcome, error) { return p.changeDeadLetters(ctx, a.Kind, form, handle.SendBack) },
+		Drop:        func() (outcome, error) { return p.changeDeadLetters(ctx, a.Kind, form, handle.Drop) },
+		ResetGroup:  func() (outcome, error) { return p.resetGroup(ctx, form) },
+		DeleteGroup: func() (outcome, error) { return done(p.Client.Group(a.Group).Delete(ctx)) },
+		EvictMember: func() (outcome, error) { return done(p.Client.Group(a.Group).Evict(ctx, a.Member)) },
+		PauseGroup:  func() (outcome, error) { return done(p.pauseGroup(ctx, a.Group)) },
+		ResumeGroup: func() (outcome, error) { return done(jobs.Resume(ctx, p.Client, a.Group)) },
+		MoveLeader:  func() (outcome, error) { return p.moveLeader(ctx, form) },
+		SendRecord:  func() (outcome, error) { return p.sendRecord(ctx, form) },
+		RunJob:      func() (outcome, error) { return p.changeJob(ctx, *a) },
+		CancelJob:   func() (outcome, error) { return p.changeJob(ctx, *a) },
+		RunCron:     func() (outcome, error) { return done(p.runCron(ctx, a.Group)) },
+
+		AbortTransaction: func() (outcome, error) { return done(p.Client.AbortTransaction(ctx, a.Transaction)) },
+	}
+}
+
+// performAction authorizes and performs an action, whose arguments are in the form of r.
+func (p *server) performAction(ctx context.Context, r *http.Request, a Action) (outcome, error) {
+	do, ok := p.actions(ctx, r.PostForm, &a)[a.Kind]
+	if !ok {
+		return outcome{}, inputError("This page has no such action.")
+	}
+	if err := p.authorize(ctx, r, &a); err != nil {
+		return outcome{}, err
 	}
 	defer p.snapshots.invalidate()
 	defer p.invalidateJobs(a)
-	return do()
+	o, err := do()
+	if a.Kind != SendRecord && httpStatus(err) == http.StatusServiceUnavailable { // only a producer knows for sure
+		err = unconfirmedError{err}
+	}
+	return o, err
 }
 
-func (p *server) resetGroup(ctx context.Context, form query) error {
-	to := form.Get("to")
-	at, err := parseStartPosition(to)
-	start := samsa.StartAt(at.time)
+// authorize applies the page's settings and [Config.Allow]. It completes an action on a job.
+func (p *server) authorize(ctx context.Context, r *http.Request, a *Action) error {
 	switch {
-	case to == "end":
-		start = samsa.StartLatest
-	case to == "start":
-		start = samsa.StartEarliest
-	case err != nil:
-		return err
-	case at.time.IsZero():
-		return inputError("Use start, end, a time such as 2026-01-31 08:00, or how long ago, such as 1h30m.")
+	case p.Allow == nil:
+		return errReadOnly
+	case a.Kind == SendRecord && !p.EnableSend:
+		return errSendDisabled
+	case a.Kind == RunCron && !p.EnableJobActions:
+		return errJobActionsDisabled
+	case (a.Kind == PauseGroup || a.Kind == ResumeGroup) && !p.EnablePause:
+		return forbiddenError{inputError("This page does not pause or resume groups. Its program must set EnablePause in page.Config.")}
+	case a.Kind == RunJob || a.Kind == CancelJob:
+		if err := p.identifyJob(ctx, a, r.PostForm.Get("job")); err != nil {
+			return err
+		}
 	}
-	return p.Client.Group(form.Get("group")).Reset(ctx, start)
+	if err := p.Allow(r, *a); err != nil {
+		return forbiddenError{err}
+	}
+	return nil
 }
 
 func (p *server) pauseGroup(ctx context.Context, group string) error {
@@ -154,11 +188,14 @@ func (p *server) pauseGroup(ctx context.Context, group string) error {
 	return err
 }
 
-func (p *server) moveLeader(ctx context.Context, form query) error {
+func (p *server) moveLeader(ctx context.Context, form query) (outcome, error) {
 	n, err1 := strconv.ParseInt(form.Get("partition"), 10, 32)
-	to, err2 := strconv.ParseInt(form.Get("to"), 10, 32)
+	to, err2 := strconv.ParseInt(strings.TrimSpace(form.Get("to")), 10, 32)
 	if err1 != nil || err2 != nil || n < 0 {
-		return inputError("Choose a partition and a broker.")
+		return outcome{}, inputError("Choose a partition and a broker.")
 	}
-	return p.Client.TransferLeader(ctx, form.Get("topic"), samsa.PartitionID(n), samsa.BrokerID(to))
+	if err := p.Client.TransferLeader(ctx, form.Get("topic"), samsa.PartitionID(n), samsa.BrokerID(to)); err != nil {
+		return outcome{}, err
+	}
+	return outcome{Code: string(MoveLeader), Numbers: [3]int64{n, to}}, nil
 }

@@ -54,13 +54,13 @@ func TestDeadLettersCanBeRequeuedAndDroppedFromUI(t *testing.T) {
 		require.Equal(s, http.StatusBadRequest, s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}}).Code)
 		resp := s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}, "letter": {ids[0][1], ids[3][1]}})
 		require.Equal(s, http.StatusSeeOther, resp.Code, resp.Body.String())
-		require.Equal(s, "?letters=mail", resp.Header().Get("Location"))
+		require.Contains(s, s.followLink(200, resp.Header().Get("Location")), "Dropped 2 dead letters.")
 		require.Equal(s, page.Action{Kind: page.Drop, Group: "mail"}, (*actions)[1])
 		html = s.get(200, "letters", "mail")
 		require.Contains(s, html, "3 dead letters")
 		require.NotContains(s, html, "&lt;b&gt;3")
 
-		all := url.Values{"action": {"send-back"}, "group": {"mail"}, "letter": {"all"}, "last": {ids[3][1]}}
+		all := url.Values{"action": {"send-back"}, "group": {"mail"}, "all": {"3"}, "last": {ids[3][1]}}
 		require.Equal(s, http.StatusBadRequest, s.post("?letters=mail", all).Code, "the newest dead letter that the visitor saw is gone")
 		all.Set("last", ids[2][1])
 		require.Equal(s, http.StatusSeeOther, s.post("?letters=mail", all).Code)
@@ -84,27 +84,14 @@ func (s *testSite) runFailingHandler(err error) {
 		func(context.Context, samsa.Record) error { return handle.Permanent(err) }))
 }
 
-func TestGroupCanBeResetAndDeletedFromUI(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newTestSite(t)
+func TestGroupCanBeDeletedFromUI(t *testing.T) {
+	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		s.allowActions()
 		s.createTopic(samsa.TopicConfig{Name: "orders"})
-		s.produceRecords(samsa.Record{Topic: "orders"}, samsa.Record{Topic: "orders"})
-		require.NoError(t, s.client.Group("mail").Reset(t.Context(), samsa.StartEarliest, "orders"))
-		for _, c := range []struct {
-			to   string
-			code int
-			lag  string
-		}{
-			{"end", 303, "lag 0"}, {"1h", 303, "lag 2"}, {"end", 303, "lag 0"}, {"start", 303, "lag 2"},
-			{"", 400, "lag 2"}, {"7", 400, "lag 2"}, {"soon", 400, "lag 2"},
-		} {
-			resp := s.post("?group=mail", url.Values{"action": {"reset-group"}, "group": {"mail"}, "to": {c.to}})
-			require.Equal(t, c.code, resp.Code, c.to)
-			require.Contains(t, s.get(200, "group", "mail"), c.lag, c.to)
-		}
-		resp := s.post("?group=mail", url.Values{"action": {"delete-group"}, "group": {"mail"}})
-		require.Equal(t, http.StatusSeeOther, resp.Code)
+		require.NoError(s, s.client.Group("mail").Reset(s.Context(), samsa.StartEarliest, "orders"))
+		overview := s.outcomeOf("?group=mail", groupForm(page.DeleteGroup, "mail"))
+		require.Contains(s, overview, "The group and its offsets are deleted.")
+		require.NotContains(s, overview, "outcome=", "a link must not show it again")
 		s.get(404, "group", "mail")
 	})
 }
@@ -133,7 +120,7 @@ func TestGroupMembersAreShownAndCanBeEvicted(t *testing.T) {
 		require.Contains(t, s.get(200, "group", "mail"), `<option value="`+info.Members[0].ID+`">&lt;mail&gt;-0 `)
 		resp := s.post("?group=mail", evict)
 		require.Equal(t, http.StatusSeeOther, resp.Code, resp.Body.String())
-		require.Equal(t, "?group=mail", resp.Header().Get("Location"))
+		require.Equal(t, "?group=mail&outcome=evict-member", resp.Header().Get("Location"))
 		require.Equal(t, []page.Action{{Kind: page.EvictMember, Group: "mail", Member: info.Members[0].ID}}, *actions)
 		require.Contains(t, s.get(200, "group", "mail"), "0 members")
 		require.Equal(t, http.StatusNotFound, s.post("?group=mail", evict).Code)
@@ -177,9 +164,11 @@ func TestPartitionLeaderCanBeMovedFromUI(t *testing.T) {
 	move := url.Values{"action": {"move-leader"}, "topic": {"orders"}, "partition": {"0"}, "to": {"1"}}
 	resp := s.post("?topic=orders", move)
 	require.Equal(t, http.StatusSeeOther, resp.Code, resp.Body.String())
-	require.Equal(t, "?topic=orders", resp.Header().Get("Location"))
+	require.Contains(t, s.followLink(200, resp.Header().Get("Location")), "Broker 1 now leads partition 0.")
 	move.Set("to", "7")
-	require.Equal(t, http.StatusConflict, s.post("?topic=orders", move).Code, "broker 7 has no replica")
+	resp = s.post("?topic=orders", move)
+	require.Equal(t, http.StatusConflict, resp.Code, "broker 7 has no replica")
+	require.Regexp(t, `(?s)id="move-leader"[^>]* open>.*name="to" value="7"`, resp.Body.String())
 	move.Set("partition", "7")
 	require.Equal(t, http.StatusNotFound, s.post("?topic=orders", move).Code)
 	move.Set("partition", "0")

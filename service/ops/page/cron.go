@@ -2,7 +2,6 @@ package page
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -47,9 +46,7 @@ func (p *server) withStoredSchedule(ctx context.Context, group string, c cronInf
 	return c
 }
 
-func (p *server) runCron(ctx context.Context, group string) (next query, err error) {
-	if _, err = jobs.RunCron(ctx, p.Client, group); err != nil && ctx.Err() != nil {
-		err = errors.New("The request was not confirmed in time, and may have taken effect. Look at the group's jobs.")
-	}
-	return query{"group": {group}, "outcome": {string(RunCron)}}, err
+func (p *server) runCron(ctx context.Context, group string) error {
+	_, err := jobs.RunCron(ctx, p.Client, group)
+	return err
 }

@@ -131,8 +131,11 @@ func (x *letterIndex) update(ctx context.Context) error {
 func (x *letterIndex) discard() { x.set = letterSet{} }
 
 func (x *letterIndex) apply(rec *log.Record) {
-	_, isLetter := parseLetter(rec)
-	x.set.apply(rec.Key, rec.Offset, isLetter, x.capacity)
+	var source *samsa.Record
+	if l, ok := parseLetter(rec); ok {
+		source = &l.Record
+	}
+	x.set.apply(rec.Key, rec.Offset, source, x.capacity)
 }
 
 func parseLetter(rec *log.Record) (handle.Letter, bool) {

@@ -1,7 +1,9 @@
 package page_test
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -26,16 +28,22 @@ var letterIDPattern = regexp.MustCompile(`name="letter" value="([^"]+@[^"]+)"`)
 type letterSite struct {
 	*testSite
 	reads atomic.Int64
+
+	writesLeft atomic.Int64 // before the topic denies them
 }
 
 func withLetterSite(t *testing.T, settings samsa.TopicConfig, test func(*letterSite)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := new(letterSite)
+		s.writesLeft.Store(math.MaxInt64)
 		settings.Name, settings.Compact = topics.DeadLetterTopic("mail"), true
 		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Topics: []samsa.TopicConfig{settings}, Broker: samsa.Config{
 			Authorize: func(r samsa.Request) error {
 				if r.Operation == samsa.OpRead && r.Topic == settings.Name {
 					s.reads.Add(1)
+				}
+				if r.Operation == samsa.OpWrite && r.Topic == settings.Name && s.writesLeft.Add(-1) < 0 {
+					return errors.New("no more writes")
 				}
 				return nil
 			},
@@ -48,11 +56,18 @@ func withLetterSite(t *testing.T, settings samsa.TopicConfig, test func(*letterS
 
 func letterID(offset int) string { return fmt.Sprint("orders/0@", offset) }
 
+func letterIDsIn(html string) (ids []string) {
+	for _, match := range letterIDPattern.FindAllStringSubmatch(html, -1) {
+		ids = append(ids, match[1])
+	}
+	return ids
+}
+
 // addLetters writes the dead letters for the offsets in [from, to), as another instance would.
 func (s *letterSite) addLetters(from, to, valueBytes int) {
 	var recs []samsa.Record
 	for offset := from; offset < to; offset++ {
-		l := deadletter.Letter{Topic: "orders", Offset: samsa.Offset(offset), Value: make([]byte, valueBytes)}
+		l := deadletter.Letter{Topic: "orders", Offset: samsa.Offset(offset), Key: fmt.Append(nil, "key ", offset%3), Value: make([]byte, valueBytes)}
 		rec := samsa.Record{Topic: topics.DeadLetterTopic("mail")}
 		rec.Key, rec.Value, rec.Headers = l.Encode("mail")
 		recs = append(recs, rec)
@@ -66,25 +81,27 @@ func (s *letterSite) dropElsewhere(offsets ...samsa.Offset) {
 	}
 }
 
-func (s *letterSite) drop(last string, ids ...string) {
+func (s *letterSite) drop(ids ...string) {
 	s.Helper()
-	resp := s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}, "letter": ids, "last": {last}})
+	resp := s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}, "letter": ids})
 	require.Equal(s, http.StatusSeeOther, resp.Code, resp.Body.String())
+}
+
+func (s *letterSite) dropUpTo(last string) {
+	s.Helper()
+	s.outcomeOf("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}, "all": {"0"}, "last": {last}})
 }
 
 // requireSameAsLetters compares the page with [handle.Letters], and returns the number of dead letters.
 func (s *letterSite) requireSameAsLetters() int {
 	s.Helper()
-	var want, got []string
+	var want []string
 	for l, err := range handle.Letters(s.Context(), s.client, "mail") {
 		require.NoError(s, err)
 		want = append(want, l.ID())
 	}
 	html := s.get(200, "letters", "mail")
-	for _, match := range letterIDPattern.FindAllStringSubmatch(html, -1) {
-		got = append(got, match[1])
-	}
-	require.Equal(s, want[:min(len(want), 100)], got)
+	require.Equal(s, want[:min(len(want), 100)], letterIDsIn(html))
 	require.Contains(s, html, fmt.Sprintf(`"facts">%d dead letter`, len(want)))
 	if len(want) > 0 {
 		require.Contains(s, html, fmt.Sprintf(`name="last" value="%s"`, want[len(want)-1]))
@@ -105,9 +122,9 @@ func TestDeadLetterRequestsReadOnlyNewRecords(t *testing.T) {
 		visit := func() { s.get(200, "letters", "mail") }
 		require.Greater(s, s.readsDuring(visit), int64(15))
 		require.LessOrEqual(s, s.readsDuring(visit), int64(4))
-		require.LessOrEqual(s, s.readsDuring(func() { s.drop("", letterID(0)) }), int64(4))
+		require.LessOrEqual(s, s.readsDuring(func() { s.drop(letterID(0)) }), int64(4))
 		s.allowActions() // a restart
-		require.LessOrEqual(s, s.readsDuring(func() { s.drop("", letterID(399)) }), int64(8))
+		require.LessOrEqual(s, s.readsDuring(func() { s.drop(letterID(399)) }), int64(8))
 		require.Equal(s, 398, s.requireSameAsLetters())
 	})
 }
@@ -123,7 +140,7 @@ func TestDeadLetterPageFollowsChangesOfOtherClients(t *testing.T) {
 		_, err := s.client.Topic("mail.dead").Partition(0).DeleteBefore(s.Context(), 20)
 		require.NoError(s, err)
 		require.Equal(s, 231, s.requireSameAsLetters())
-		s.drop(letterID(240), "all")
+		s.dropUpTo(letterID(240))
 		require.Equal(s, 10, s.requireSameAsLetters())
 
 		require.NoError(s, s.client.DeleteTopic(s.Context(), "mail.dead"))
@@ -156,8 +173,8 @@ func TestDeadLetterPageKeepsTheOldestBeyondItsCapacity(t *testing.T) {
 		page.LimitIndexedLetters(s.Handler, 10)
 		s.addLetters(0, 16, 1)
 		require.Contains(s, s.get(200, "letters", "mail"), "at least 10 dead letters")
-		s.drop("", letterID(12))
-		s.drop(letterID(9), "all")
+		s.drop(letterID(12))
+		s.dropUpTo(letterID(9))
 		require.Equal(s, 5, s.requireSameAsLetters())
 	})
 }

@@ -5,13 +5,16 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"strconv"
+	"strings"
+	"unique"
 
 	"github.com/samsalog/samsa"
 )
 
 var letterIDSeed = maphash.MakeSeed()
 
-// A letterSet has the offsets of a group's dead letters, in about 50 bytes each. It does no I/O. If it
+// A letterSet has the offsets of a group's dead letters, in about 75 bytes each. It does no I/O. If it
 // overflows, it keeps the oldest. The zero value is empty.
 type letterSet struct {
 	offsets     map[uint64]samsa.Offset // by the hash of the ID
@@ -22,17 +25,46 @@ type letterSet struct {
 type letterEntry struct {
 	offset samsa.Offset
 	id     uint64
+
+	// These serve a letterFilter.
+	source       unique.Handle[samsa.TopicPartition]
+	sourceOffset samsa.Offset
+	key          uint64 // the hash of the record's key
+}
+
+// A letterFilter selects dead letters. An empty field matches all.
+type letterFilter struct {
+	Name string // a whole name, such as orders/3@17#1, or one without its last parts
+	Key  string
+}
+
+func (f letterFilter) matcher() func(letterEntry) bool {
+	id, key := maphash.String(letterIDSeed, f.Name), maphash.String(letterIDSeed, f.Key)
+	topic, rest, _ := strings.Cut(f.Name, "/")
+	partition, offset, _ := strings.Cut(rest, "@")
+	matchesNumber := func(text string, n int64) bool { return text == "" || text == strconv.FormatInt(n, 10) }
+	return func(e letterEntry) bool {
+		if f.Key != "" && e.key != key {
+			return false
+		}
+		if f.Name == "" || e.id == id {
+			return true
+		}
+		source := e.source.Value()
+		return source.Topic == topic && matchesNumber(partition, int64(source.Partition)) && matchesNumber(offset, int64(e.sourceOffset))
+	}
 }
 
 func (s *letterSet) len() int { return len(s.offsets) }
 
 func (s *letterSet) hasOverflowed() bool { return s.omittedFrom > 0 }
 
-// apply applies the next record of the topic. Any record replaces the dead letter with its key.
-func (s *letterSet) apply(key []byte, offset samsa.Offset, isLetter bool, capacity int) {
+// apply applies the next record of the topic. Any record replaces the dead letter with its key. source is
+// the record that has failed, or nil if this one is no dead letter.
+func (s *letterSet) apply(key []byte, offset samsa.Offset, source *samsa.Record, capacity int) {
 	id := maphash.Bytes(letterIDSeed, key)
 	s.remove(id)
-	if !isLetter {
+	if source == nil {
 		return
 	}
 	if !s.hasOverflowed() && s.len() >= capacity {
@@ -45,7 +77,10 @@ func (s *letterSet) apply(key []byte, offset samsa.Offset, isLetter bool, capaci
 		s.offsets = make(map[uint64]samsa.Offset)
 	}
 	s.offsets[id] = offset
-	s.ordered = append(s.ordered, letterEntry{offset, id})
+	s.ordered = append(s.ordered, letterEntry{
+		offset: offset, id: id, sourceOffset: source.Offset, key: maphash.Bytes(letterIDSeed, source.Key),
+		source: unique.Make(samsa.TopicPartition{Topic: source.Topic, Partition: source.Partition}),
+	})
 }
 
 func (s *letterSet) isOutdated(e letterEntry) bool {
@@ -75,26 +110,33 @@ func (s *letterSet) find(id string) (offset samsa.Offset, ok bool) {
 	return offset, ok
 }
 
-// oldest returns the first n offsets from the given one on.
-func (s *letterSet) oldest(from samsa.Offset, n int) (offsets []samsa.Offset) {
+// oldest returns the first n matching offsets from the given one on.
+func (s *letterSet) oldest(f letterFilter, from samsa.Offset, n int) (offsets []samsa.Offset) {
+	matches := f.matcher()
 	first := sort.Search(len(s.ordered), func(i int) bool { return s.ordered[i].offset >= from })
 	for _, e := range s.ordered[first:] {
 		if len(offsets) == n {
 			break
 		}
-		if !s.isOutdated(e) {
+		if matches(e) && !s.isOutdated(e) {
 			offsets = append(offsets, e.offset)
 		}
 	}
 	return offsets
 }
 
-// newest returns the last offset, or none.
-func (s *letterSet) newest() []samsa.Offset {
+// count returns the number of matches, and the offset of the newest one if there is any.
+func (s *letterSet) count(f letterFilter) (n int, newest samsa.Offset) {
+	matches := f.matcher()
 	for _, e := range slices.Backward(s.ordered) {
-		if !s.isOutdated(e) {
-			return []samsa.Offset{e.offset}
+		if !matches(e) || s.isOutdated(e) {
+			continue
 		}
+		if f == (letterFilter{}) {
+			return s.len(), e.offset
+		}
+		n++
+		newest = max(newest, e.offset)
 	}
-	return nil
+	return n, newest
 }

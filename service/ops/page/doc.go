@@ -14,6 +14,21 @@
 // [Config.EnableSend], running or canceling jobs [Config.EnableJobActions], and pausing a group
 // [Config.EnablePause].
 //
+// # Actions
+//
+// A submitted form acts at most once, and leads to an address that shows its outcome and is safe to
+// reload. Each instance of the handler remembers its last 10,000 forms, and accepts those that others
+// have rendered. So behind a load balancer, only a script keeps a double click from reaching two of them.
+//
+// The cause of a failure and the form's input stay in the memory of one instance, up to 16 MiB in all.
+// Another one says only that the action has failed, or may have taken effect.
+//
+// A reset first shows the new offsets, and how many records they skip or repeat. It then commits those
+// offsets, unless the group has committed others meanwhile.
+//
+// Dead letters can be found by a name such as orders/3@17, by its topic or partition, or by an exact key.
+// The choice of all matches does not cover those that have arrived since they were counted.
+//
 // # Load
 //
 // All visitors share one health check of the cluster. It is repeated about every 2 s while a view is
@@ -61,8 +76,9 @@
 // characters and bidirectional formatting characters are shown as escapes, such as \u202e.
 //
 // A search starts at an offset, a time in the server's zone such as "2026-01-31 08:00", an age such
-// as "10m", or "start". Without any of these, it shows the newest records first. Unless the visitor
+// as "7d", or "start". Without any of these, it shows the newest records first. Unless the visitor
 // selects a partition, it reads up to 200 of them or, given a key, the one that the default
 // partitioner chooses. Like a consumer, it skips aborted records and stops at an open transaction.
-// Values are cut at 4 KiB, and can be downloaded whole.
+// Values are shown as they were sent, and JSON is indented on request. They are cut at 4 KiB, and can
+// be downloaded whole.
 package page

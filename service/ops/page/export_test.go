@@ -9,7 +9,7 @@ import (
 
 // ActionKinds returns the kinds of actions that the page performs.
 func ActionKinds() []Kind {
-	return slices.Collect(maps.Keys(new(server).actions(context.Background(), new(http.Request), new(Action))))
+	return slices.Collect(maps.Keys(new(server).actions(context.Background(), nil, new(Action))))
 }
 
 // RouteParams returns the query parameter that selects each route.
@@ -19,6 +19,12 @@ func RouteParams() (params []string) {
 	}
 	return params
 }
+
+// The limits of the memory for submitted forms.
+const (
+	MaxUsedTokens   = maxUsedTokens
+	MaxFailureBytes = maxFailureBytes
+)
 
 // LimitIndexedLetters sets the number of dead letters that a new page indexes.
 func LimitIndexedLetters(h http.Handler, n int) { h.(*server).letters.capacity = n }

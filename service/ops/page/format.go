@@ -5,12 +5,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/samsalog/samsa"
 )
 
-// escapeLine returns text as a single line. Non-printing and bidirectional formatting characters
+// escapeLine returns text as a single line. Control and bidirectional formatting characters
 // are replaced by escapes such as \u202e.
 func escapeLine(text any) string { return escapeNonPrintable(text, "") }
 
@@ -25,17 +26,30 @@ func escapeNonPrintable(text any, keep string) string {
 		s = fmt.Sprint(text)
 	}
 	var b strings.Builder
+	var previous rune // 0 if it was escaped
 	for len(s) > 0 {
 		r, size := utf8.DecodeRuneInString(s)
-		if broken := r == utf8.RuneError && size == 1; !broken && (strconv.IsPrint(r) || strings.ContainsRune(keep, r)) {
+		if broken := r == utf8.RuneError && size == 1; !broken && (unicode.IsGraphic(r) || strings.ContainsRune(keep, r) || joins(previous, r)) {
 			b.WriteRune(r)
+			previous = r
 		} else {
+			previous = 0
 			quoted := strconv.Quote(s[:size])
 			b.WriteString(quoted[1 : len(quoted)-1])
 		}
 		s = s[size:]
 	}
 	return b.String()
+}
+
+// joins reports whether r is an invisible character that shapes the preceding one, as in an emoji or a Persian word.
+func joins(previous, r rune) bool {
+	const zeroWidthNonJoiner, zeroWidthJoiner, blackFlag = '\u200c', '\u200d', '\U0001f3f4'
+	isTag := func(r rune) bool { return r >= '\U000e0020' && r <= '\U000e007f' } // they spell the region of a flag
+	if r == zeroWidthJoiner || r == zeroWidthNonJoiner {
+		return previous > unicode.MaxLatin1 && unicode.IsGraphic(previous)
+	}
+	return isTag(r) && (previous == blackFlag || isTag(previous))
 }
 
 // abbreviate is like escapeLine but truncates its input to 200 bytes.
@@ -107,7 +121,7 @@ func formatCount(n any) string {
 }
 
 // plural returns a count with its noun, such as "1 topic" or "2 topics".
-func plural(n int, noun string) string {
+func plural[N int | int64](n N, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}

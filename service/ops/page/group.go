@@ -26,7 +26,6 @@ type groupPageData struct {
 	PartitionRows []groupPartitionRow
 	Process       string // to which the group belongs, if any
 	Cron          cronInfo
-	CronRequested bool                // the visitor has just requested a run
 	HandlerStats  []handle.TopicStats // statistics of this process's handlers
 }
 
@@ -71,7 +70,7 @@ func (p *server) groupView(ctx context.Context, s *snapshot, r request) (view, e
 	g.Problems = newProblemList(s, func(p health.Problem) bool {
 		return concernsGroup(p, name) || row.Support.isAffectedBy(p) || row.hasLostMemberTo(p)
 	})
-	g.Cron, g.CronRequested = p.withStoredSchedule(ctx, name, row.Cron()), r.Get("outcome") == string(RunCron)
+	g.Cron = p.withStoredSchedule(ctx, name, row.Cron())
 	tabs := ""
 	if s.hasHandlers(name) {
 		tabs, g.Jobs = name, p.countJobs(ctx, name, r.isRefresh)

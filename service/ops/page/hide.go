@@ -22,7 +22,7 @@ var errHidden = forbiddenError{errors.New("This page hides the contents of recor
 func unlessHidden(serve routeHandler) routeHandler {
 	return func(p *server, ctx context.Context, w http.ResponseWriter, r *http.Request) {
 		if !p.ShowRecords {
-			p.render(w, view{TemplateName: "hidden", Title: "Records are hidden", Topic: r.URL.Query().Get("topic")}, errHidden)
+			p.render(w, r, view{TemplateName: "hidden", Title: "Records are hidden", Topic: r.URL.Query().Get("topic")}, errHidden)
 			return
 		}
 		serve(p, ctx, w, r)

@@ -106,7 +106,7 @@ func TestSendIsConfirmedWhileRecordsAreHidden(t *testing.T) {
 		s.createTopic(samsa.TopicConfig{Name: "orders"})
 		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll, EnableSend: true})
 		resp := s.post("", url.Values{"action": {"send-record"}, "topic": {"orders"}, "value": {"tea"}})
-		require.Contains(s, s.followLink(200, resp.Header().Get("Location")), "The record is stored.")
+		require.Contains(s, s.followLink(200, resp.Header().Get("Location")), "The record is stored in partition 0, at offset 0.")
 	})
 }
 

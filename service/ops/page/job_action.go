@@ -12,20 +12,6 @@ import (
 
 var errJobActionsDisabled = forbiddenError{errors.New("This page does not run or cancel jobs. Its program must set Allow and EnableJobActions in page.Config.")}
 
-// jobOutcomes has the messages that follow an action. The URL carries only their keys, so that a link
-// cannot put text on the page.
-var jobOutcomes = map[string]badge{
-	"unknown-job":            {"Nothing has changed: the job has already finished, or been canceled or sent back.", toneWarn},
-	"run-job":                {"The job is due now. It runs as soon as its key and a worker are free.", toneGood},
-	"run-job-late":           {"Too late: the job is already running.", toneWarn},
-	"run-job-shared":         {"The job is due now, for all groups of its topic.", toneGood},
-	"run-job-shared-late":    {"Too late: the job had already entered its topic.", toneWarn},
-	"cancel-job":             {"The job was canceled in time.", toneGood},
-	"cancel-job-late":        {"Too late: the job had already started. It will not be retried, but may have had effects.", toneWarn},
-	"cancel-job-shared":      {"The job was canceled in time, for all groups of its topic.", toneGood},
-	"cancel-job-shared-late": {"Too late: the job had already entered its topic. If it is still listed, you can cancel it for this group.", toneWarn},
-}
-
 func (p *server) canChangeJobs() bool { return p.EnableJobActions && p.Allow != nil }
 
 // sealJob returns the token from which identifyJob sets the Topic and the Job of an [Action].
@@ -50,9 +36,8 @@ func (p *server) identifyJob(ctx context.Context, a *Action, token string) error
 	return err
 }
 
-// changeJob runs or cancels a job. It returns the query of the list that the visitor came from, with
-// the outcome.
-func (p *server) changeJob(ctx context.Context, a Action, from query) (next query, err error) {
+// changeJob runs or cancels a job.
+func (p *server) changeJob(ctx context.Context, a Action) (outcome, error) {
 	change := jobs.RunNow
 	if a.Kind == CancelJob {
 		change = jobs.Cancel
@@ -61,29 +46,20 @@ func (p *server) changeJob(ctx context.Context, a Action, from query) (next quer
 	inTime, err := change(ctx, p.Client, a.Group, a.Job)
 	switch {
 	case errors.Is(err, samsa.ErrOutcomeUnknown), err != nil && ctx.Err() != nil:
-		return nil, errors.New("The request was not confirmed in time, and may have taken effect. Look at the job again.")
-	case err != nil && !errors.Is(err, jobs.ErrUnknownJob):
-		return nil, p.hideJobError(err)
+		return outcome{}, errors.New("no response in time") // the text of err may name the job
+	case errors.Is(err, jobs.ErrUnknownJob):
+		return outcome{Code: "unknown-job"}, nil
+	case err != nil:
+		return outcome{}, p.hideJobError(err)
 	}
-	outcome := string(a.Kind)
+	o := outcome{Code: string(a.Kind), KeptIDs: kept.Load()}
 	if a.Topic != "" {
-		outcome += "-shared"
+		o.Code += "-shared"
 	}
-	if err != nil {
-		outcome = "unknown-job"
-	} else if !inTime {
-		outcome += "-late"
+	if !inTime {
+		o.Code += "-late"
 	}
-	next = query{"jobs": {a.Group}, "outcome": {outcome}}
-	if kept.Load() {
-		next.Set(keptIDsParam, "1")
-	}
-	for _, param := range []string{"state", "id", "after"} {
-		if value := from.Get(param); value != "" {
-			next.Set(param, value)
-		}
-	}
-	return next, nil
+	return o, nil
 }
 
 // invalidateJobs discards the lists and counts that an action may have changed.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,8 +29,7 @@ type jobsPageData struct {
 	jobList
 	Counts  []jobCount
 	Members map[string]samsa.MemberInfo // by ID
-	Outcome badge                       // of the visitor's action, if any
-	KeptIDs bool                        // that action has left the ID of a discarded job in use
+	Paused  bool                        // the group
 	Pending bool                        // the list is not ready
 	Error   string                      // why there is no list
 	ReadAt  string                      // set if the list is older than a few refreshes
@@ -52,10 +52,10 @@ type jobRow struct {
 	jobs.Job
 	RowKey, Token string
 
-	KeyText, ValuePreview, ValueText, ValuePlaceholder string
-	ValueSize                                          int
-	HeaderLines                                        []string
-	ErrorPreview                                       string // set if the error is long
+	valueView
+	KeyText, ValuePreview string
+	HeaderLines           []string
+	ErrorPreview          string // set if the error is long
 }
 
 func (p *server) jobsView(ctx context.Context, s *snapshot, r request) (view, error) {
@@ -63,8 +63,9 @@ func (p *server) jobsView(ctx context.Context, s *snapshot, r request) (view, er
 	if err != nil {
 		return view{}, err
 	}
-	d := jobsPageData{jobQuery: q, Outcome: jobOutcomes[r.Get("outcome")], KeptIDs: r.Has(keptIDsParam), Members: make(map[string]samsa.MemberInfo)}
+	d := jobsPageData{jobQuery: q, Members: make(map[string]samsa.MemberInfo)}
 	if g, ok := s.group(q.Group); ok {
+		d.Paused = g.Paused
 		for _, m := range g.Members {
 			d.Members[m.ID] = m
 		}
@@ -109,6 +110,10 @@ func (p *server) queryJobList(ctx context.Context, q jobQuery) (l jobList, err e
 		return l, err
 	}
 	found, err := jobs.List(ctx, p.Client, q.Group, q.Query)
+	if trimmed := strings.TrimSpace(q.ID); err == nil && len(found.Jobs) == 0 && trimmed != q.ID { // an ID may have spaces
+		q.ID = trimmed
+		found, err = jobs.List(ctx, p.Client, q.Group, q.Query)
+	}
 	if err != nil {
 		return l, p.hideJobError(err)
 	}
@@ -128,7 +133,7 @@ func newJobRow(job jobs.Job, sealer tokenSealer) jobRow {
 	rec := newRecordRow(job.Record)
 	row := jobRow{
 		Job: job, RowKey: sealer.fingerprint(job.Ref), Token: sealJob(sealer, job),
-		KeyText: abbreviate(rec.Key), ValuePreview: abbreviate(rec.Value), ValueText: rec.ValueText, ValuePlaceholder: rec.ValuePlaceholder, ValueSize: rec.ValueSize,
+		KeyText: abbreviate(rec.Key), ValuePreview: abbreviate(rec.Value), valueView: rec.valueView,
 	}
 	row.Ref, row.ID, row.Record = "", abbreviate([]byte(job.ID)), withoutContents(job.Record)
 	if !row.InTopic() {
@@ -150,9 +155,6 @@ func newJobRow(job jobs.Job, sealer tokenSealer) jobRow {
 
 // Badge returns the job's state.
 func (j jobRow) Badge() badge { return badge{string(j.State), jobStateTones[j.State]} }
-
-// IsTruncated reports whether ValueText is only the start of the value.
-func (j jobRow) IsTruncated() bool { return j.ValueSize > maxDisplayedValueBytes }
 
 // InTopic reports whether the job has entered its topic. Until then, it is the same job for all groups.
 func (j jobRow) InTopic() bool { return j.Record.Offset >= 0 }

@@ -79,6 +79,9 @@ func TestJobsViewShowsEachState(t *testing.T) {
 			require.Len(s, rowKeys(s.get(200, "jobs", "mail", "id", id), "jobs"), 1)
 			require.Contains(s, s.jobsText("id", id), id)
 		}
+		s.scheduleJobs("secret-id ahead ")
+		require.Contains(s, s.get(200, "jobs", "mail", "id", " secret-id ahead\t"), `">secret-id ahead</strong>`)
+		require.Contains(s, s.get(200, "jobs", "mail", "id", "secret-id ahead "), `">secret-id ahead </strong>`)
 		require.Contains(s, visibleText(s.get(200, "jobs", "mail", "id", "other")), "No job has this ID")
 		s.get(404, "jobs", "tax")
 		s.get(404, "jobs", "no such name")
@@ -126,7 +129,7 @@ func TestJobActionsReportWhetherTheyCameInTime(t *testing.T) {
 		resp := s.post("", s.jobForm(page.CancelJob, "retrying"))
 		require.Equal(s, http.StatusConflict, resp.Code)
 		require.Contains(s, resp.Body.String(), "no handler is running")
-		require.NotContains(s, resp.Body.String(), "orders/0@1", "a ref may contain an ID")
+		require.NotRegexp(s, `role="alert">.*orders/0@1`, resp.Body.String(), "a ref may contain an ID")
 	})
 }
 

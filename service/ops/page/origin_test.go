@@ -51,7 +51,7 @@ func TestFormsAreAcceptedOnlyFromOwnOrigin(t *testing.T) {
 			resp := httptest.NewRecorder()
 			s.ServeHTTP(resp, r)
 			if c.accepted {
-				require.Equal(s, http.StatusSeeOther, resp.Code, c.name)
+				require.Contains(s, resp.Header().Get("Location"), "outcome=move-leader", c.name)
 			} else {
 				require.Equal(s, http.StatusForbidden, resp.Code, c.name)
 				require.Contains(s, resp.Body.String(), "The form was sent from", c.name)

@@ -32,8 +32,8 @@ type Config struct {
 	Handlers *handle.Stats
 
 	// Allow authorizes changes to the cluster. It is called with the visitor's request before each
-	// action. If it returns an error, the action is not performed and the error is shown with
-	// status 403.
+	// action. If it returns an error, the action is not performed, and the view that follows
+	// shows the error with status 403.
 	//
 	// Nil makes the UI read-only.
 	Allow func(r *http.Request, a Action) error
@@ -81,16 +81,18 @@ func New(cfg Config) http.Handler {
 	p.jobCounts = newQueryCache(maxCachedJobCounts, p.queryJobCounts)
 	p.jobLists = newQueryCache(maxCachedJobLists, p.queryJobList)
 	p.letters = newLetterIndexes(cfg.Client)
+	p.submissions = newSubmissions()
 	return p
 }
 
 type server struct {
 	Config
-	templates *template.Template
-	snapshots snapshotCache
-	jobCounts *queryCache[string, jobs.Counts] // by group
-	jobLists  *queryCache[jobQuery, jobList]
-	letters   *letterIndexes
+	templates   *template.Template
+	snapshots   snapshotCache
+	jobCounts   *queryCache[string, jobs.Counts] // by group
+	jobLists    *queryCache[jobQuery, jobList]
+	letters     *letterIndexes
+	submissions *submissions
 }
 
 // A view is the input of a page template.
@@ -106,6 +108,7 @@ type view struct {
 	AllowJobActions bool   // show the forms that run or cancel a job
 	AllowPause      bool   // show the forms that pause or resume a group
 	ShowRecords     bool
+	Outcome         outcomeView // of the visitor's action, if any
 	Data            any
 }
 
@@ -131,7 +134,11 @@ func (p *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else if q.Has("jobs") && r.Method == http.MethodPost {
 		timeout = jobActionTimeout
 	}
-	ctx, cancel := context.WithTimeout(cluster.WithoutRecoveryWait(r.Context()), timeout)
+	ctx := cluster.WithoutRecoveryWait(r.Context())
+	if r.Method == http.MethodPost { // a browser abandons the request at a second click, which then gets its outcome
+		ctx = context.WithoutCancel(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch {
 	case r.Method == http.MethodPost:

@@ -3,9 +3,11 @@ package page_test
 import (
 	"context"
 	"fmt"
+	"html"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -43,9 +45,42 @@ func withSiteInVirtualTime(t *testing.T, test func(*testSite, *samsatest.Cluster
 	})
 }
 
-// post submits a form to a view as a browser would, and returns the response.
+// post submits a form to a view as a browser would. It returns the redirect after a success, and otherwise
+// the view that it leads to.
 func (s *testSite) post(view string, form url.Values) *httptest.ResponseRecorder {
-	r := httptest.NewRequest(http.MethodPost, "/samsa"+view, strings.NewReader(form.Encode()))
+	s.Helper()
+	resp := s.postOnly(s.Context(), view, form)
+	require.Equal(s, http.StatusSeeOther, resp.Code, resp.Body.String())
+	if next := resp.Header().Get("Location"); strings.Contains(next, "error=") {
+		resp = httptest.NewRecorder()
+		s.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa"+next, nil))
+	}
+	return resp
+}
+
+// outcomeOf submits a form that must succeed, and returns the view that follows.
+func (s *testSite) outcomeOf(view string, form url.Values) string {
+	s.Helper()
+	resp := s.post(view, form)
+	require.Equal(s, http.StatusSeeOther, resp.Code, resp.Body.String())
+	return s.followLink(http.StatusOK, resp.Header().Get("Location"))
+}
+
+var hiddenFieldPattern = regexp.MustCompile(`<input type="hidden" name="([^"]+)" value="([^"]*)">`)
+
+// formIn returns the hidden fields of the first form in a view that is posted, with an action.
+func formIn(view string, kind page.Kind) url.Values {
+	_, view, _ = strings.Cut(view, `method="post"`)
+	view, _, _ = strings.Cut(view, "</form>")
+	form := url.Values{"action": {string(kind)}}
+	for _, m := range hiddenFieldPattern.FindAllStringSubmatch(view, -1) {
+		form.Add(html.UnescapeString(m[1]), html.UnescapeString(m[2]))
+	}
+	return form
+}
+
+func (s *testSite) postOnly(ctx context.Context, view string, form url.Values) *httptest.ResponseRecorder {
+	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/samsa"+view, strings.NewReader(form.Encode()))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.Header.Set("Sec-Fetch-Site", "same-origin")
 	resp := httptest.NewRecorder()
@@ -103,7 +138,8 @@ func TestOverviewLinksToTopicsAndGroups(t *testing.T) {
 
 		html = s.get(200, "find", "ord")
 		require.Contains(t, html, "orders</a>")
-		require.Contains(t, html, "No group.")
+		require.Contains(t, html, "No group matches the filter.")
+		require.Contains(t, s.get(200, "find", "tax"), "No topic matches the filter.")
 		require.Contains(t, s.get(200, "find", "<b>"), `value="&lt;b&gt;"`)
 
 		html = s.followLink(200, "?topic=orders")
@@ -176,13 +212,16 @@ func TestRecordContentsAreEscaped(t *testing.T) {
 		{"a\u202eb\u2066c", `a\u202eb\u2066c`},
 		{"\x1b[31m\x00\r\xff", `\x1b[31m\x00\r\xff`},
 		{"Grüße 🍵", "Grüße 🍵"},
+		{"1\u00a0€ \U0001f469\u200d\U0001f4bb", "1\u00a0€ \U0001f469\u200d\U0001f4bb"},
+		{"\U0001f3f4\U000e0067\U000e007f", "\U0001f3f4\U000e0067\U000e007f"},
+		{"a\u200db é\U000e0067 \u2028\u200d\u200b", `a\u200db é\U000e0067 \u2028\u200d\u200b`},
 	} {
 		sent := s.produceRecords(samsa.Record{Topic: "orders", Key: []byte(c.text), Value: []byte(c.text),
 			Headers: []samsa.Header{{Key: c.text, Value: []byte(c.text)}}})
 		html := s.get(200, "topic", "orders", "records", "", "partition", "0", "from", fmt.Sprint(sent[0].Offset))
 		require.Contains(t, html, `<td class="key">`+c.want)
 		require.Contains(t, html, "<summary>"+c.want+"</summary>")
-		require.Contains(t, html, "<pre>"+c.want+"</pre>")
+		require.Contains(t, html, "<pre><span>"+c.want+"</span></pre>")
 		require.Contains(t, html, "<p>"+c.want+": "+c.want+"</p>")
 		html = s.get(200, "topic", "orders", "records", "", "key", c.text, "text", c.text)
 		require.Equal(t, 1, strings.Count(html, "<summary>"), c.text)
@@ -212,7 +251,7 @@ func TestLongKeysAndValuesAreTruncated(t *testing.T) {
 	s.produceRecords(samsa.Record{Topic: "orders", Key: long, Value: long})
 	html := s.get(200, "topic", "orders", "records", "")
 	require.Contains(t, html, "<summary>"+strings.Repeat("é", 100)+"…</summary>")
-	require.Contains(t, html, "<pre>"+strings.Repeat("é", 2048)+"</pre>")
+	require.Contains(t, html, "<pre><span>"+strings.Repeat("é", 2048)+`</span></pre><p class="warn">… cut after 4 KiB`)
 	require.Less(t, len(html), 10_000)
 	require.Equal(t, string(long), s.get(200, "topic", "orders", "value", "", "partition", "0", "offset", "0"))
 }

@@ -27,6 +27,7 @@ func TestPauseReportsRunningCallAndRefusal(t *testing.T) {
 		require.Equal(s, http.StatusAccepted, resp.Code)
 		require.Contains(s, resp.Body.String(), "starts no more calls, but is still in one")
 		require.Contains(s, visibleText(s.get(200)), "Group mail is paused.")
+		require.Contains(s, s.get(200, "jobs", "mail"), "This group is paused")
 		stop()
 		viewAfter := func(kind page.Kind) string {
 			resp := s.post("", groupForm(kind, "mail"))
@@ -35,6 +36,7 @@ func TestPauseReportsRunningCallAndRefusal(t *testing.T) {
 		}
 		require.Contains(s, viewAfter(page.PauseGroup), `value="resume-group"`)
 		require.NotContains(s, viewAfter(page.ResumeGroup), "is paused")
+		require.NotContains(s, s.get(200, "jobs", "mail"), "is paused")
 
 		scheduler := topics.SchedulerGroup("orders")
 		require.NotContains(s, s.get(200, "group", scheduler), "pause-group")

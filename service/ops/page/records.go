@@ -1,9 +1,8 @@
 package page
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"html/template"
@@ -15,19 +14,18 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/gaps"
-	"github.com/samsalog/samsa/service/jobs"
 )
 
 type query = url.Values
 
 // Limits of a record search.
 const (
-	searchTimeout          = 2 * time.Second
-	keyIndexTimeout        = searchTimeout / 4 // for one response, after which the search scans instead
-	maxSearchResults       = 50                // records per page
-	maxDisplayedValueBytes = 4 << 10           // bytes of a value that are displayed
-	maxSearchPartitions    = 200               // partitions searched unless the visitor selects one
+	searchTimeout       = 2 * time.Second
+	keyIndexTimeout     = searchTimeout / 4 // for one response, after which the search scans instead
+	maxSearchResults    = 50                // records per page
+	maxSearchPartitions = 200               // partitions searched unless the visitor selects one
 )
 
 // recordsPageData is the data of the "records" template: the search parameters and the results.
@@ -39,7 +37,7 @@ type recordsPageData struct {
 	Partitions    []samsa.PartitionInfo
 	keyHash       samsa.KeyHash
 
-	Sent             bool // the first row is a record that the visitor has just sent
+	IsSingle         bool // the view shows one record instead of a search
 	Rows             []recordRow
 	InputError       string // describes invalid search parameters, if any
 	ResultNote       string
@@ -48,23 +46,16 @@ type recordsPageData struct {
 	NextPageURL      template.URL // link that continues the search; empty if it is complete
 }
 
-// A recordRow is a record prepared for display.
-type recordRow struct {
-	samsa.Record
-	Event            string // the meaning of a binary record of a supporting topic, which Record has in decoded form
-	KeyPlaceholder   string // "none" or "empty" if there is no key to show
-	ValuePlaceholder string // "tombstone" or "empty" if there is no value to show
-	ValueText        string // the escaped value, truncated to maxDisplayedValueBytes
-	ValueSize        int    // size of the value in bytes
-}
-
 func (p *server) recordsView(ctx context.Context, q query) (view, error) {
 	r := recordsPageData{Topic: q.Get("topic"), Partition: q.Get("partition"), StartPosition: strings.TrimSpace(q.Get("from")), Key: q.Get("key"), Text: q.Get("text")}
 	info, err := p.describeTopic(ctx, r.Topic)
 	if err != nil {
 		return view{}, err
 	}
-	r.Partitions, r.keyHash, r.Sent = info.Partitions, info.Config.KeyHash, q.Has("sent")
+	r.Partitions, r.keyHash = info.Partitions, info.Config.KeyHash
+	if q.Has("only") {
+		return p.singleRecordView(ctx, &r, q.Get("only"))
+	}
 	s := recordSearch{
 		topic: p.Client.Topic(r.Topic), key: []byte(r.Key), valueSubstring: []byte(r.Text),
 		oldestFirst: r.StartPosition != "", limit: maxSearchResults, initialChunkOffsets: defaultSearchChunkOffsets,
@@ -96,6 +87,25 @@ func (p *server) recordsView(ctx context.Context, q query) (view, error) {
 		r.NextPageURL = r.continueURL(s)
 	}
 	r.SearchedOffsets = before - r.RemainingOffsets
+	return r.view(), nil
+}
+
+// singleRecordView shows the record at a cursor, below a search that is not restricted to it.
+func (p *server) singleRecordView(ctx context.Context, r *recordsPageData, cursor string) (view, error) {
+	r.IsSingle = true
+	offsets, err := parseCursor(cursor)
+	if err != nil {
+		return view{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	for id, offset := range offsets {
+		for rec, err := range p.Client.Topic(r.Topic).Partition(id).Range(ctx, offset, offset+1) {
+			if err == nil { // it may have been deleted, or be behind an open transaction
+				r.Rows = append(r.Rows, p.decodedRecordRow(rec))
+			}
+		}
+	}
 	return r.view(), nil
 }
 
@@ -140,11 +150,11 @@ func (r *recordsPageData) initialSearchRanges(ctx context.Context, topic *samsa.
 	if err != nil {
 		return nil, err
 	}
-	from, err := parseStartPosition(r.StartPosition)
+	from, err := cli.ParsePosition(cmp.Or(r.StartPosition, "start"))
 	if err != nil {
-		return nil, err
+		return nil, inputError(err.Error())
 	}
-	if from.offset >= 0 && len(parts) > 1 {
+	if from.IsOffset && len(parts) > 1 {
 		return nil, inputError("An offset needs a partition, because each partition has its own offsets.")
 	}
 	var ranges []offsetRange
@@ -163,13 +173,15 @@ func (r *recordsPageData) initialSearchRanges(ctx context.Context, topic *samsa.
 			s.low = max(s.low, stop)
 		case at != "": // an earlier request finished this partition
 			continue
-		case from.offset >= 0:
-			s.low = max(s.low, from.offset)
+		case from.IsOffset:
+			s.low = max(s.low, from.Offset)
+		case from.IsEnd:
+			s.low = s.high
 		}
 		ranges = append(ranges, s)
 	}
-	if at == "" && !from.time.IsZero() {
-		return r.rangesFromTime(ctx, topic, ranges, from.time)
+	if at == "" && !from.Time.IsZero() {
+		return r.rangesFromTime(ctx, topic, ranges, from.Time)
 	}
 	return ranges, nil
 }
@@ -256,75 +268,6 @@ func parseCursor(text string) (map[samsa.PartitionID]samsa.Offset, error) {
 	return stops, nil
 }
 
-// A startPosition is where a search or an offset reset starts: an offset, a time, or, if neither is
-// set, the start of the log.
-type startPosition struct {
-	offset samsa.Offset // -1 if not set
-	time   time.Time
-}
-
-func parseStartPosition(text string) (startPosition, error) {
-	if text == "" || text == "start" {
-		return startPosition{offset: -1}, nil
-	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
-		return startPosition{offset: samsa.Offset(n)}, nil
-	}
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		return startPosition{-1, time.Now().Add(-ago)}, nil
-	}
-	date := strings.Replace(text, "T", " ", 1)
-	for _, layout := range []string{"2006-01-02 15:04:05Z07:00", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, date, time.Local); err == nil {
-			return startPosition{-1, at}, nil
-		}
-	}
-	return startPosition{}, inputError(fmt.Sprintf("%q is no place in a topic. Use an offset, a time such as 2026-01-31 08:00, how long ago, such as 1h30m, or start.", text))
-}
-
-// decodedRecordRow is newRecordRow for a record that may be an entry of a wait topic or a scheduler.
-func (p *server) decodedRecordRow(rec samsa.Record) recordRow {
-	event, decoded := jobs.Explain(p.Client, rec)
-	row := newRecordRow(decoded)
-	row.Event, row.ValueSize = event, len(rec.Value) // the download has the stored form
-	return row
-}
-
-func newRecordRow(rec samsa.Record) recordRow {
-	r := recordRow{Record: rec, ValueSize: len(rec.Value)}
-	r.ValueText = escapeMultiline(truncateUTF8(indentJSON(rec.Value), maxDisplayedValueBytes))
-	r.KeyPlaceholder = placeholderIfEmpty(rec.Key, "none")
-	r.ValuePlaceholder = placeholderIfEmpty(rec.Value, "tombstone")
-	return r
-}
-
-// indentJSON returns an indented copy of value if it is a JSON object or array that still fits the
-// display after indenting. Otherwise it returns value.
-func indentJSON(value []byte) []byte {
-	const maxContainers = 100 // indentation grows with the square of the nesting depth
-	if len(value) > maxDisplayedValueBytes {
-		return value
-	}
-	var b bytes.Buffer
-	n := bytes.Count(value, []byte("{")) + bytes.Count(value, []byte("["))
-	if n == 0 || n > maxContainers || json.Indent(&b, value, "", "  ") != nil || b.Len() > maxDisplayedValueBytes {
-		return value
-	}
-	return b.Bytes()
-}
-
-// placeholderIfEmpty returns the placeholder to display for b: word if b is nil, "empty" if it has
-// length zero, and "" otherwise.
-func placeholderIfEmpty(b []byte, word string) string {
-	switch {
-	case b == nil:
-		return word
-	case len(b) == 0:
-		return "empty"
-	}
-	return ""
-}
-
 // serveValue writes the complete value of one record as an attachment, so that the browser saves it
 // instead of rendering it.
 func (p *server) serveValue(ctx context.Context, w http.ResponseWriter, r *http.Request) {
@@ -332,13 +275,13 @@ func (p *server) serveValue(ctx context.Context, w http.ResponseWriter, r *http.
 	n, err1 := strconv.ParseInt(q.Get("partition"), 10, 32)
 	off, err2 := strconv.ParseInt(q.Get("offset"), 10, 64)
 	if err1 != nil || err2 != nil || n < 0 || off < 0 {
-		p.render(w, view{}, inputError("This link is damaged. Begin at the topic again."))
+		p.render(w, r, view{}, inputError("This link is damaged. Begin at the topic again."))
 		return
 	}
 	topic, at := q.Get("topic"), samsa.Offset(off)
 	for rec, err := range p.Client.Topic(topic).Partition(samsa.PartitionID(n)).Range(ctx, at, at+1) {
 		if err != nil {
-			p.render(w, view{}, err)
+			p.render(w, r, view{}, err)
 			return
 		}
 		h := w.Header()
@@ -349,5 +292,5 @@ func (p *server) serveValue(ctx context.Context, w http.ResponseWriter, r *http.
 		_, _ = w.Write(rec.Value) // the client may have disconnected
 		return
 	}
-	p.render(w, view{}, fmt.Errorf("record %s/%d@%d is not there: %w", topic, n, off, samsa.ErrOutOfRange))
+	p.render(w, r, view{}, fmt.Errorf("record %s/%d@%d is not there: %w", topic, n, off, samsa.ErrOutOfRange))
 }

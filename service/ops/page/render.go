@@ -2,11 +2,14 @@ package page
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
 	"embed"
 	"html/template"
 	"net/http"
 	"path"
+	"slices"
 	"time"
 )
 
@@ -25,7 +28,9 @@ func parseTemplates() *template.Template {
 		"formatAge":              formatAge,
 		"formatCount":            formatCount,
 		"subtract":               func(a, b int) int { return a - b },
-		"plural":                 plural,
+		"plural":                 plural[int],
+		"contains":               slices.Contains[[]string],
+		"newToken":               rand.Text,
 		"formatBytes":            formatBytes,
 		"formatMinute":           formatMinute,
 		"formatOffset":           formatOffset,
@@ -40,14 +45,16 @@ func parseTemplates() *template.Template {
 }
 
 // render writes v with the status code for err. If err is non-nil and v is empty, it writes the
-// error view instead; a non-empty view must display the error itself.
-func (p *server) render(w http.ResponseWriter, v view, err error) {
+// error view instead; a non-empty view must display the error itself. Every view shows the outcome in
+// the address of r, and has the status code of its failure.
+func (p *server) render(w http.ResponseWriter, r *http.Request, v view, err error) {
 	code := httpStatus(err)
 	v.AllowChanges, v.AllowSend, v.AllowJobActions, v.ShowRecords = p.Allow != nil, p.canSend(), p.canChangeJobs(), p.ShowRecords
 	v.AllowPause = p.Allow != nil && p.EnablePause
 	if err != nil && v.TemplateName == "" {
 		v = view{TemplateName: "error", Title: http.StatusText(code), Data: err.Error()}
 	}
+	v.Outcome = p.viewOutcome(r)
 	var b bytes.Buffer
 	if err := p.templates.ExecuteTemplate(&b, v.TemplateName, v); err != nil {
 		http.Error(w, "page: "+err.Error(), http.StatusInternalServerError)
@@ -59,7 +66,7 @@ func (p *server) render(w http.ResponseWriter, v view, err error) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", referrerPolicy)
 	h.Set("Cache-Control", "no-store")
-	w.WriteHeader(code)
+	w.WriteHeader(cmp.Or(v.Outcome.status, code))
 	_, _ = w.Write(b.Bytes()) // the client may have disconnected
 }
 

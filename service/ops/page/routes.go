@@ -21,6 +21,7 @@ func routes() []route {
 		{"file", (*server).serveFile},
 		{"flow", fromSnapshot((*server).flowView)},
 		{"value", unlessHidden((*server).serveValue)},
+		{"reset", fromSnapshot((*server).resetView)},
 		{"group", fromSnapshot((*server).groupView)},
 		{"letters", fromCluster((*server).deadLettersView)},
 		{"send", fromCluster((*server).sendView)},
@@ -41,7 +42,7 @@ func findRoute(q query) route {
 func fromCluster(build func(*server, context.Context, query) (view, error)) routeHandler {
 	return func(p *server, ctx context.Context, w http.ResponseWriter, r *http.Request) {
 		v, err := build(p, ctx, r.URL.Query())
-		p.render(w, v, err)
+		p.render(w, r, v, err)
 	}
 }
 
@@ -54,16 +55,16 @@ type request struct {
 // fromSnapshot serves a view of the health check that all visitors share.
 func fromSnapshot(build func(*server, context.Context, *snapshot, request) (view, error)) routeHandler {
 	return func(p *server, ctx context.Context, w http.ResponseWriter, r *http.Request) {
-		req := request{r.URL.Query(), r.Header.Get(refreshHeader) != ""}
+		req := request{withoutOutcome(r.URL.Query()), r.Header.Get(refreshHeader) != ""}
 		s, delayed, err := p.snapshots.get(ctx, req.isRefresh)
 		if err != nil {
-			p.render(w, view{}, err)
+			p.render(w, r, view{}, err)
 			return
 		}
 		v, err := build(p, ctx, s, req)
 		if delayed {
 			v.Delayed = formatClock(s.Time)
 		}
-		p.render(w, v, err)
+		p.render(w, r, v, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/samsalog/samsa"
@@ -187,7 +188,24 @@ func (s *recordSearch) clampRangeToLog(ctx context.Context, rng *offsetRange) er
 func (s *recordSearch) matches(rec samsa.Record) bool {
 	event, rec := jobs.Explain(nil, rec) // the visitor searches the text that the page shows
 	return (len(s.key) == 0 || bytes.Equal(s.key, rec.Key)) &&
-		(bytes.Contains(rec.Value, s.valueSubstring) || bytes.Contains([]byte(event), s.valueSubstring))
+		(containsText(rec.Value, s.valueSubstring) || containsText([]byte(event), s.valueSubstring))
+}
+
+// containsText reports whether value contains text, which the visitor may have copied from its display. That
+// has escapes, and a browser pastes line breaks and no-break spaces as plain spaces.
+func containsText(value, text []byte) bool {
+	if bytes.Contains(value, text) {
+		return true
+	}
+	isPlain := !slices.ContainsFunc(value, func(b byte) bool { return b < ' ' || b > '~' })
+	if isPlain || !bytes.ContainsAny(text, ` \`) {
+		return false
+	}
+	pasted := func(shown string) string {
+		return strings.ReplaceAll(strings.ReplaceAll(shown, "\n", " "), "\u00a0", " ")
+	}
+	wanted := pasted(string(text))
+	return strings.Contains(pasted(escapeLine(value)), wanted) || strings.Contains(pasted(escapeMultiline(value)), wanted)
 }
 
 // mergeMatchesByTime merges the matches of all partitions by timestamp, preserving the order within

@@ -5,6 +5,7 @@ import (
 	"html"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,5 +103,41 @@ func TestSearchSkipsCompactedGaps(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, []string{"c", "b", "a"}, s.searchAllPages())
 		require.Equal(t, []string{"a", "b", "c"}, s.searchAllPages("from", "start"))
+	})
+}
+
+func TestSearchFindsTextThatIsCopiedFromTheDisplay(t *testing.T) {
+	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
+		s.createTopic(samsa.TopicConfig{Name: "orders"})
+		s.produceRecords(samsa.Record{Topic: "orders", Value: []byte("{\"a\":\"b  c\",\r\n\"price\":\"1\u00a0€\"}")})
+		view := s.get(200, "topic", "orders", "records", "")
+		require.Regexp(s, `(?s)<pre><span>{&#34;a&#34;:&#34;b  c.*<summary>Indented</summary><pre>{\n  &#34;a&#34;: `, view)
+		for text, found := range map[string]bool{
+			`"a":"b  c"`: true, `",\r\n"price`: true, `",\r "price`: true, "1\u00a0€": true, "1 €": true,
+			"b c": false, `"a": "b`: false,
+		} {
+			require.Equal(s, found, strings.Contains(s.get(200, "topic", "orders", "records", "", "text", text), "0@0"), text)
+		}
+	})
+}
+
+func TestSearchAfterASendCoversAllRecords(t *testing.T) {
+	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
+		s.enableSend()
+		s.createTopic(samsa.TopicConfig{Name: "orders", Partitions: 2})
+		view := s.outcomeOf("", sendForm("partition=1&value=tea"))
+		require.Contains(s, view, "<td>1@0")
+		require.NotRegexp(s, "<option[^>]* selected", view)
+		require.Contains(s, view, `name="from" value=""`)
+	})
+}
+
+func TestViewsOfADeletedTopicRecommendNoGoCall(t *testing.T) {
+	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
+		for _, tab := range []string{"tail", "records", "overview"} {
+			view := s.get(404, "topic", "orders", tab, "")
+			require.Contains(s, view, "It may have been deleted")
+			require.NotRegexp(s, "CreateTopic|EnsureTopic", view)
+		}
 	})
 }

@@ -16,31 +16,25 @@ const sendTimeout = 5 * time.Second
 
 var errSendDisabled = forbiddenError{errors.New("This page does not send records. Its program must set Allow and EnableSend in page.Config.")}
 
-// sendPageData is the data of the "send" template: the fields of the form, as the visitor typed them.
-type sendPageData struct {
+// A recordForm has the fields of the form that sends a record, as the visitor typed them.
+type recordForm struct {
 	Topic               string
 	Partition           string // a partition number, or empty to choose by key
 	Key, Value, Headers string
 	Tombstone           bool
-	Error               string // why the record was not sent
-	Sent                bool   // the previous record is stored
 }
 
-func parseSendForm(form query) sendPageData {
+func parseSendForm(form query) recordForm {
 	// A browser submits each line break of a textarea as CRLF, whatever the visitor typed.
 	lines := func(name string) string { return strings.ReplaceAll(form.Get(name), "\r\n", "\n") }
-	return sendPageData{
+	return recordForm{
 		Topic: form.Get("topic"), Partition: strings.TrimSpace(form.Get("partition")),
 		Key: form.Get("key"), Value: lines("value"), Headers: lines("headers"), Tombstone: form.Has("tombstone"),
 	}
 }
 
-func (f sendPageData) view() view {
-	return view{TemplateName: "send", Title: "Send a record to " + f.Topic, Topic: f.Topic, Data: f}
-}
-
 // record returns the record that the form describes. An empty key field means no key.
-func (f sendPageData) record() (samsa.Record, error) {
+func (f recordForm) record() (samsa.Record, error) {
 	rec := samsa.Record{Topic: f.Topic}
 	if f.Key != "" {
 		rec.Key = []byte(f.Key)
@@ -73,33 +67,34 @@ func (f sendPageData) record() (samsa.Record, error) {
 
 func (p *server) canSend() bool { return p.EnableSend && p.Allow != nil }
 
-// sendView returns the empty form.
+// sendView returns the form.
 func (p *server) sendView(ctx context.Context, q query) (view, error) {
 	topic := q.Get("topic")
 	if !p.canSend() {
 		return view{}, errSendDisabled
 	}
-	_, err := p.describeTopic(ctx, topic)
-	if err != nil {
-		return view{}, err
+	if !q.Has(errorParam) { // otherwise the form has the visitor's input, which an outage must not hide
+		if _, err := p.describeTopic(ctx, topic); err != nil {
+			return view{}, err
+		}
 	}
-	return sendPageData{Topic: topic, Sent: q.Has("sent")}.view(), nil
+	return view{TemplateName: "send", Title: "Send a record to " + topic, Topic: topic}, nil
 }
 
-// sendRecord sends the record in a form, and returns the query of the view that shows it.
-func (p *server) sendRecord(ctx context.Context, form query) (next query, err error) {
+// sendRecord sends the record in a form.
+func (p *server) sendRecord(ctx context.Context, form query) (outcome, error) {
 	f := parseSendForm(form)
 	rec, err := f.record()
 	if err != nil {
-		return nil, err
+		return outcome{}, err
 	}
 	// A producer would wait for a missing topic or partition to be created.
 	info, err := p.describeTopic(ctx, f.Topic)
 	if err != nil {
-		return nil, err
+		return outcome{}, err
 	}
 	if int(rec.Partition) >= len(info.Partitions) {
-		return nil, inputError(fmt.Sprintf("Topic %s has no partition %d. Its last one is %d.", f.Topic, rec.Partition, len(info.Partitions)-1))
+		return outcome{}, inputError(fmt.Sprintf("Topic %s has no partition %d. Its last one is %d.", f.Topic, rec.Partition, len(info.Partitions)-1))
 	}
 	cfg := samsa.ProducerConfig{DeliveryTimeout: sendTimeout}
 	if f.Partition != "" {
@@ -107,17 +102,15 @@ func (p *server) sendRecord(ctx context.Context, form query) (next query, err er
 	}
 	producer, err := p.Client.NewProducer(cfg)
 	if err != nil {
-		return nil, err
+		return outcome{}, err
 	}
 	defer func() { _ = producer.Close() }() // Send reports the result of the only record
 	sent, err := producer.Send(ctx, rec)
 	switch {
 	case errors.Is(err, samsa.ErrOutcomeUnknown):
-		return nil, fmt.Errorf("The record may have been stored. Look for it in the topic before you send it again: %w", err)
+		return outcome{}, fmt.Errorf("The record may have been stored. Look for it in the topic before you send it again: %w", err)
 	case err != nil:
-		return nil, err
-	case !p.ShowRecords:
-		return query{"topic": {f.Topic}, "send": {""}, "sent": {""}}, nil
+		return outcome{}, err
 	}
-	return query{"topic": {f.Topic}, "records": {""}, "sent": {""}, "partition": {fmt.Sprint(sent.Partition)}, "from": {fmt.Sprint(sent.Offset)}}, nil
+	return outcome{Code: string(SendRecord), Numbers: [3]int64{int64(sent.Partition), int64(sent.Offset)}}, nil
 }

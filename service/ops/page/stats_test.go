@@ -53,7 +53,7 @@ func TestGroupViewShowsHandlerStats(t *testing.T) {
 		require.Contains(s, html, "paused, because many records are open")
 		// A partition is paused at 150 open records, and the last poll may have added up to 150
 		// more.
-		require.Regexp(s, `>orders</a><td class="n">16<td class="n">(1[5-9]|2\d)\d<td class="n">0<td class="n">0<td class="n">0`, html)
+		require.Regexp(s, `orders 16 (1[5-9]|2\d)\d 0 0 0`, visibleText(html))
 		stop()
 		require.NoError(s, <-done)
 		require.NotContains(s, s.get(200, "group", "mail"), "paused")

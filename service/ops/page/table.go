@@ -29,10 +29,10 @@ func numberColumn[R any, N cmp.Ordered](key, title string, value func(R) N) colu
 // A table holds the visible rows of a sortable table. The server sorts it, and its state is in the
 // query string, so the order survives a reload and needs no script.
 type table[R any] struct {
-	Headers    []tableHeader
-	Rows       []R
-	Total      int    // number of rows, including the omitted ones
-	ShowAllURL string // empty if no row is omitted
+	Headers   []tableHeader
+	Rows      []R
+	Total     int    // number of rows, including the omitted ones
+	ToggleURL string // shows all rows or, if it does, only the first; empty if there are few
 }
 
 type tableHeader struct {
@@ -68,8 +68,14 @@ func newTable[R any](name string, columns []column[R], rows []R, q query) table[
 		}
 		t.Headers = append(t.Headers, h)
 	}
-	if len(rows) > maxTableRows && !q.Has("all-"+name) {
-		t.Rows, t.ShowAllURL = rows[:maxTableRows], link("all-"+name, "")
+	switch {
+	case len(rows) <= maxTableRows:
+	case q.Has("all-" + name): // the link stays, so that it keeps the focus
+		fewer := maps.Clone(q)
+		fewer.Del("all-" + name)
+		t.ToggleURL = "?" + fewer.Encode() + "#" + name
+	default:
+		t.Rows, t.ToggleURL = rows[:maxTableRows], link("all-"+name, "")
 	}
 	return t
 }

@@ -256,9 +256,30 @@ func (b *browserTab) fillField(name, text string) {
 // pressEnter presses the Enter key on the focused element.
 func (b *browserTab) pressEnter() {
 	b.Helper()
+	b.pressKey("Enter", '\r')
+}
+
+// pressKey presses a key whose code is also its character.
+func (b *browserTab) pressKey(key string, code rune) {
+	b.Helper()
 	for _, event := range []string{"keyDown", "keyUp"} {
-		b.call("Input.dispatchKeyEvent", devToolsParams{"type": event, "key": "Enter", "windowsVirtualKeyCode": 13, "text": "\r"}, nil)
+		b.call("Input.dispatchKeyEvent", devToolsParams{"type": event, "key": key, "windowsVirtualKeyCode": code, "text": string(code)}, nil)
 	}
+}
+
+// navigate loads an address, and waits for the page.
+func (b *browserTab) navigate(url string) {
+	b.Helper()
+	b.call("Page.navigate", devToolsParams{"url": url}, nil)
+	b.waitFor(fmt.Sprintf("location.href == %q", url))
+}
+
+// reload waits for the new page. Like a visitor who confirms it, this repeats the POST that has led to the old one.
+func (b *browserTab) reload() {
+	b.Helper()
+	b.run("window.isOld = true")
+	b.call("Page.reload", devToolsParams{}, nil)
+	b.waitFor("!window.isOld")
 }
 
 // run evaluates a script, and fails the test if it throws.

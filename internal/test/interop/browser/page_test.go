@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -31,6 +32,8 @@ var screenshots = flag.String("screenshots", "", "save screenshots of each view 
 
 // xssPayload would run as a script if a template failed to escape it.
 const xssPayload = `<img src=x onerror="document.title='hacked'"></pre></textarea><script>document.title='hacked'</script>`
+
+var quiet = slog.New(slog.DiscardHandler)
 
 var (
 	customers = []string{"ann", "bob", "cyd", "dan", "eve", "fay", "gus", "hal", "ivy"}
@@ -200,6 +203,7 @@ func (b *browserTab) searchRecords() {
 	b.click("a", "Records")
 	b.waitForText("Newest first.")
 	b.click("summary", `{"id"…`)
+	b.click("summary", "Indented")
 	b.waitForText(`  "item": "`)
 	b.checkLayout("newest")
 	b.fillField("text", "<img src=x")

@@ -26,7 +26,7 @@ async function refresh() {
 
 async function poll() {
   const selecting = !getSelection().isCollapsed;
-  pause.classList.toggle("paused", paused || selecting);
+  document.querySelector("#selecting").hidden = !(selecting && live() && !paused);
   if (live() && !paused && !document.hidden && !selecting) await refresh();
   setTimeout(poll, tail ? 1000 : 2000);
 }

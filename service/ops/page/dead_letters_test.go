@@ -1,0 +1,159 @@
+package page_test
+
+import (
+	"errors"
+	"html"
+	"net/http"
+	"net/url"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/service/ops/page"
+)
+
+var nextPagePattern = regexp.MustCompile(`href="([^"]+)">Next page`)
+
+// allPages returns the IDs on each page of a list of dead letters.
+func (s *letterSite) allPages(link string) (pages [][]string) {
+	for {
+		view := s.followLink(200, link)
+		pages = append(pages, letterIDsIn(view))
+		next := nextPagePattern.FindStringSubmatch(view)
+		if next == nil {
+			return pages
+		}
+		link = html.UnescapeString(next[1])
+	}
+}
+
+func TestDeadLetterPagesCoverEachMatchOnce(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 100, 1)
+		require.Len(s, s.allPages("?letters=mail"), 1)
+		require.NotContains(s, s.get(200, "letters", "mail"), `name="all"`, "the header's box covers them")
+		s.addLetters(100, 101, 1)
+		require.Equal(s, []string{letterID(100)}, s.allPages("?letters=mail")[1])
+
+		s.addLetters(101, 400, 1)
+		s.dropElsewhere(4)
+		var want []string
+		for offset := 1; offset < 400; offset += 3 {
+			if offset != 4 {
+				want = append(want, letterID(offset))
+			}
+		}
+		require.Equal(s, [][]string{want[:100], want[100:]}, s.allPages("?letters=mail&key=key+1"))
+	})
+}
+
+func TestDeadLettersAreFoundByNameOrKey(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		for _, l := range []deadletter.Letter{
+			{Topic: "orders", Partition: 1, Offset: 17, Key: []byte("ann")},
+			{Topic: "orders", Partition: 1, Offset: 170, Key: []byte("ann "), Returns: 2},
+			{Topic: "orders", Partition: 10, Offset: 17},
+			{Topic: "orders2", Partition: 1, Offset: 17, Key: []byte("ann")},
+		} {
+			rec := samsa.Record{Topic: topics.DeadLetterTopic("mail")}
+			rec.Key, rec.Value, rec.Headers = l.Encode("mail")
+			s.produceRecords(rec)
+		}
+		for query, want := range map[string][]string{
+			"name=orders":           {"orders/1@17", "orders/1@170#2", "orders/10@17"},
+			"name=orders/1":         {"orders/1@17", "orders/1@170#2"},
+			"name=+orders/1@17+":    {"orders/1@17"},
+			"name=orders/1@170":     {"orders/1@170#2"},
+			"name=orders/1@170%232": {"orders/1@170#2"},
+			"name=orders/1@170%231": nil,
+			"name=order":            nil,
+			"key=ann":               {"orders/1@17", "orders2/1@17"},
+			"key=ann&name=orders2":  {"orders2/1@17"},
+		} {
+			require.Equal(s, want, letterIDsIn(s.followLink(200, "?letters=mail&"+query)), query)
+		}
+	})
+}
+
+func TestKeysOfDeadLettersCannotBeGuessedWhileHidden(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 3, 1)
+		s.Handler = page.New(page.Config{Client: s.client, Allow: allowAll})
+		require.Equal(s, s.get(403, "letters", "mail", "key", "key 1"), s.get(403, "letters", "mail", "key", "other"))
+		form := formIn(s.get(200, "letters", "mail", "name", "orders/0"), page.Drop)
+		form.Set("all", "3")
+		form.Set("key", "key 1")
+		require.Equal(s, http.StatusForbidden, s.post("", form).Code)
+		require.Equal(s, 3, s.requireSameAsLetters())
+	})
+}
+
+func TestHeaderBoxCoversOnlyTheRowsShown(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 250, 1)
+		form := formIn(s.get(200, "letters", "mail", "from", "100"), page.Drop)
+		form.Set("rows", "on")
+		view := s.outcomeOf("?letters=mail&from=100", form)
+		require.Contains(s, view, "Dropped 100 dead letters.")
+		require.Equal(s, letterID(200), letterIDsIn(view)[0], "the view keeps its page")
+		require.Equal(s, 150, s.requireSameAsLetters())
+	})
+}
+
+func TestChoiceOfAllCoversOnlyTheCountedMatches(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 600, 1)
+		view := s.get(200, "letters", "mail", "key", "key 1")
+		require.Contains(s, view, `name="all" value="200"> Choose all 200 found`)
+		form := formIn(view, page.Drop)
+		form.Set("all", "200")
+		s.addLetters(600, 603, 1)
+		s.dropElsewhere(1, 4)
+		view = s.outcomeOf("?letters=mail&key=key+1", form)
+		require.Contains(s, view, "Dropped 198 dead letters. 2 dead letters were already gone")
+		require.Equal(s, []string{letterID(601)}, letterIDsIn(view))
+		require.Equal(s, 403, s.requireSameAsLetters())
+	})
+}
+
+func TestActionOnAMissingDeadLetterSaysThatItIsGone(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 2, 1)
+		form := formIn(s.get(200, "letters", "mail"), page.SendBack)
+		form.Set("letter", letterID(1))
+		s.dropElsewhere(1)
+		require.Contains(s, s.outcomeOf("", form), `warn" role="status">Nothing has changed. 1 dead letter was already gone`)
+		require.Contains(s, s.post("", url.Values{"action": {"drop"}, "group": {"mail"}, "letter": {"all"}}).Body.String(), "out of date")
+	})
+}
+
+func TestFailedActionKeepsTheTicks(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 3, 1)
+		s.Handler = page.New(page.Config{Client: s.client, Allow: func(*http.Request, page.Action) error { return errors.New("not today") }})
+		form := formIn(s.get(200, "letters", "mail"), page.Drop)
+		form.Set("letter", letterID(1))
+		view := s.post("", form).Body.String()
+		require.Contains(s, view, "not today")
+		require.Equal(s, []string{letterID(1) + `" checked`}, regexp.MustCompile(`orders[^"]*" checked`).FindAllString(view, -1))
+	})
+}
+
+func TestInterruptedActionSaysHowManyItHasChanged(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 250, 1)
+		form := formIn(s.get(200, "letters", "mail"), page.Drop)
+		form.Set("all", "250")
+		s.writesLeft.Store(1)
+		resp := s.post("", form)
+		require.Equal(s, http.StatusForbidden, resp.Code)
+		require.Regexp(s, `Dropped 100 dead letters\.</p><p class="notice bad"`, resp.Body.String())
+		form.Del("token")
+		require.NotContains(s, s.post("", form).Body.String(), "Dropped")
+		require.Equal(s, 150, s.requireSameAsLetters())
+	})
+}
