@@ -26,9 +26,9 @@ func TestRegressionExceedsBothTheRatioAndTheFloor(t *testing.T) {
 
 func TestBestFigureIsTheLowestSinceItsException(t *testing.T) {
 	b, err := readBaseline(fstest.MapFS{
-		"0.7.0.txt":  {Data: []byte("a/x 1ms 1ms 1kB 1 -\nb/x 1ms 1ms 1kB 1 -\nc/x wrong result\n")},
-		"0.9.0.txt":  {Data: []byte("a/x 3ms 3ms 3kB 3 -\nb/x 3ms 3ms 3kB 3 -\nc/x 3ms - - - -\n")},
-		"0.10.0.txt": {Data: []byte("a/x 2ms 4ms 2kB 2 -\n")},
+		"0.7.0.txt":  {Data: []byte("a/x 1ms 1ms 1kB 1 - -\nb/x 1ms 1ms 1kB 1 - -\nc/x wrong result\n")},
+		"0.9.0.txt":  {Data: []byte("a/x 3ms 3ms 3kB 3 - -\nb/x 3ms 3ms 3kB 3 - -\nc/x 3ms - - - - -\n")},
+		"0.10.0.txt": {Data: []byte("a/x 2ms 4ms 2kB 2 - -\n")},
 		"exceptions.txt": {Data: []byte(`# a comment
 			0.9.0 a/* duration a reason in five words
 			0.10.0 a/* latency a reason in five words

@@ -18,6 +18,7 @@ type condition struct {
 	outage     time.Duration // for which broker 1 is down, from outageStart on
 	replicated bool          // three brokers instead of one
 	poisoned   bool          // the first record can never be stored, and an operator deletes it
+	crashes    bool          // the program's first instance is killed at crashTime
 
 	unsteady figure // it varies too much between runs to be compared
 }
@@ -55,6 +56,11 @@ func (c condition) withPoison() condition {
 	return c
 }
 
+func (c condition) withCrash() condition {
+	c.crashes = true
+	return c
+}
+
 func (c condition) withUnsteady(f figure) condition {
 	c.unsteady = f
 	return c
@@ -73,6 +79,7 @@ func (c condition) String() string {
 		{c.outage > 0, fmt.Sprint("outage", c.outage.Seconds(), "s")},
 		{c.replicated, "replicated"},
 		{c.poisoned, "poisoned"},
+		{c.crashes, "crash"},
 	} {
 		if option.isSet {
 			name += "," + option.text

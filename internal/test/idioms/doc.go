@@ -7,6 +7,7 @@
 //	bytes     of all requests and responses of the program and the brokers
 //	requests  their number
 //	heap      the peak growth of the live heap without the brokers' files, if the program holds a backlog
+//	repeats   how often records were finished again, if the program crashes
 //
 // The program's client is dialled. Links carry 1 Gbit/s with round trips of 1 ms, and an fsync takes
 // 1 ms. Computing takes no virtual time, so the figures say nothing about CPU time.

@@ -19,6 +19,27 @@ var eventStores = []program{
 			{records: 400, partitions: 12, batch: 1, valueBytes: 100, span: 10 * time.Second, replicated: true},
 		},
 	},
+	{
+		main: importHistories, since: "0.8.0", prepare: createEventsWithHistory, checks: checks(eachOnce, stored("events", 1)),
+		conditions: []condition{oldEvents, oldEvents.withReplicas()},
+	},
+}
+
+var oldEvents = condition{records: 20_000, partitions: 1, batch: 1, valueBytes: 2000, late: true}
+
+func createEventsWithHistory(r *run) error {
+	return r.admin.CreateTopic(r.ctx, samsa.TopicConfig{Name: "events", Partitions: r.partitions, KeyHistory: true})
+}
+
+func importHistories(r *run) error {
+	producer, err := r.client.NewProducer(samsa.ProducerConfig{})
+	if err != nil {
+		return err
+	}
+	for id := range r.records {
+		producer.SendAsync(r.ctx, r.record("events", id), func(_ samsa.Record, err error) { r.report(id, err) })
+	}
+	return producer.Close()
 }
 
 const accounts, importedEvents = 10, 20

@@ -18,11 +18,12 @@ const (
 	networkBytes figure = "bytes"
 	requests     figure = "requests"
 	heapBytes    figure = "heap"
+	repeats      figure = "repeats"
 )
 
-var allFigures = []figure{duration, latency, networkBytes, requests, heapBytes}
+var allFigures = []figure{duration, latency, networkBytes, requests, heapBytes, repeats}
 
-// figures has the results of a run, in nanoseconds, bytes or requests.
+// figures has the results of a run, in nanoseconds, bytes, requests or records.
 type figures map[figure]int64
 
 // maxRatio limits a figure, relative to that of the best release.
@@ -39,6 +40,7 @@ var scales = map[figure]struct {
 	networkBytes: {"kB", 1e3, 50e3},
 	requests:     {"", 1, 50},
 	heapBytes:    {"kB", 1e3, 3e6},
+	repeats:      {"", 1, 20},
 }
 
 func (f figure) isRegression(value, best int64) bool {

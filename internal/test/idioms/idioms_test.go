@@ -18,7 +18,7 @@ import (
 
 var recordTo = flag.String("record", "", "write the figures to this file instead of comparing them")
 
-var programs = slices.Concat(parallelConsumers, retryingConsumers, readers, producers, handlers, workQueues, eventStores, keptTopics)
+var programs = slices.Concat(parallelConsumers, retryingConsumers, crashingConsumers, readers, producers, handlers, workQueues, eventStores, keptTopics)
 
 // runsPerMedian is the number of runs behind a recorded figure, and behind a reported regression.
 const runsPerMedian = 5

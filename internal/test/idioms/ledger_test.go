@@ -126,6 +126,15 @@ func (l *ledger) worstWait() time.Duration {
 	return l.worst
 }
 
+func (l *ledger) countRepeats() (n int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.entries {
+		n += int64(max(e.finishes-1, 0))
+	}
+	return n
+}
+
 func (l *ledger) describeRest() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -25,6 +25,10 @@ var readers = []program{
 		conditions: []condition{trickle, trickle.withOutage(10 * time.Second), singles, imported},
 	},
 	{
+		main: commitEachPartitionOfAPollInTurn, since: "0.8.0", inputs: orders, checks: checks(eachOnce, inOrder, committed),
+		conditions: []condition{trickle, backlog, manyJobs},
+	},
+	{
 		main: mergeTwoTopicsByTime, inputs: []string{"orders", "payments"}, checks: checks(eachOnce, inOrder),
 		conditions: []condition{onePartition, singles, backlog, documents},
 	},
@@ -94,6 +98,29 @@ func storeInBulkBySizeOrTime(r *run) error {
 		}
 	}
 	return nil
+}
+
+// The work takes no time, so the commits determine the duration.
+func commitEachPartitionOfAPollInTurn(r *run) error {
+	consumer, err := r.client.NewConsumer(samsa.ConsumerConfig{Group: group, Topics: orders, Manual: true})
+	if err != nil {
+		return err
+	}
+	defer consumer.Close()
+	for {
+		recs, err := consumer.Poll(r.untilDone, 200)
+		if err != nil {
+			return err
+		}
+		for _, own := range byPartition(recs) {
+			for _, rec := range own {
+				r.finish(rec)
+			}
+			if err := consumer.Commit(r.ctx, own...); err != nil {
+				return err
+			}
+		}
+	}
 }
 
 // endsOf returns the ends of the partitions that have records.

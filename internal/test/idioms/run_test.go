@@ -75,6 +75,9 @@ func measure(t *testing.T, p program, c condition) (result figures, wrong error)
 		if peakHeap != nil {
 			result[heapBytes] = peakHeap()
 		}
+		if c.crashes {
+			result[repeats] = r.countRepeats()
+		}
 		delete(result, c.unsteady)
 		if errors.Is(err, context.Canceled) && r.isComplete() {
 			err = nil
