@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/samsalog/samsa v0.0.0-20270105154131-b1e65b16c21d
+	github.com/samsalog/samsa v0.0.0-20270106073924-d6b3b4c5705a
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.4
 	github.com/twmb/franz-go/pkg/kadm v1.20.1
