@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // ForEach calls do with 0 to n-1, at most limit at a time, and waits for all calls to return.
@@ -38,26 +40,22 @@ func Map[In, Out any](ctx context.Context, in []In, request func(context.Context
 	if len(in) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var firstErr atomic.Pointer[error]
+	requests, ctx := errgroup.WithContext(ctx)
+	requests.SetLimit(MaxRequests)
 	out := make([]Out, len(in))
 	succeeded := make([]bool, len(in))
-	ForEach(len(in), MaxRequests, func(i int) {
-		if firstErr.Load() != nil {
-			return
-		}
-		result, err := request(ctx, in[i])
-		if err != nil {
-			firstErr.CompareAndSwap(nil, &err)
-			cancel()
-			return
-		}
-		out[i] = result
-		succeeded[i] = true
-	})
-	if err := firstErr.Load(); err != nil {
-		return out[:slices.Index(succeeded, false)], *err
+	for i := range in {
+		requests.Go(func() (err error) {
+			if i >= MaxRequests && ctx.Err() != nil { // an earlier request explains the failure better
+				return context.Cause(ctx)
+			}
+			out[i], err = request(ctx, in[i])
+			succeeded[i] = err == nil
+			return err
+		})
+	}
+	if err := requests.Wait(); err != nil {
+		return out[:slices.Index(succeeded, false)], err
 	}
 	return out, nil
 }
