@@ -1,7 +1,6 @@
 package trips
 
 import (
-	"encoding/binary"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -12,36 +11,20 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf16"
 )
 
-// Read reads trips from a CSV file, accepting the variants that editors and spreadsheets
+// Read reads trips from a CSV file in UTF-8, accepting the variants that editors and spreadsheets
 // write. An error for an invalid value names the file, line, column and cause.
 func Read(file string) ([]Trip, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	trips, err := parseTrips(decodeText(data))
+	trips, err := parseTrips(string(data))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return trips, nil
-}
-
-// decodeText converts data to UTF-8 with "\n" line endings. It recognizes UTF-16 by its byte-order
-// mark.
-func decodeText(data []byte) string {
-	text := string(data)
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		if strings.HasPrefix(text, mark) {
-			units := make([]uint16, len(data)/2)
-			_, _ = binary.Decode(data, order, units)
-			text = string(utf16.Decode(units))
-			break
-		}
-	}
-	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
 }
 
 var requiredColumns = []string{"pickup", "pickup_zone", "dropoff_zone", "passengers", "total"}
@@ -49,13 +32,17 @@ var requiredColumns = []string{"pickup", "pickup_zone", "dropoff_zone", "passeng
 // parseTrips parses CSV text in two passes. The first infers the order of day and month in the
 // dates, and the second parses the rows.
 func parseTrips(text string) ([]Trip, error) {
+	text = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+	if i := strings.IndexAny(text, "\x00\uFFFD"); i >= 0 { // The latter also matches invalid UTF-8.
+		return nil, fmt.Errorf("line %d is not UTF-8 text; save the file as UTF-8", 1+strings.Count(text[:i], "\n"))
+	}
 	r := findCSVHeader(text)
 	if r.err != nil {
 		return nil, r.err
 	}
-	var dates dateFormatDetector
+	var dates dateParser
 	for scan := findCSVHeader(text); scan.nextRow(); {
-		dates.observeDate(strings.TrimSpace(scan.row[scan.columnIndex["pickup"]]))
+		dates.observe(strings.TrimSpace(scan.row[scan.columnIndex["pickup"]]))
 	}
 	var trips []Trip
 	for r.nextRow() {
@@ -171,9 +158,6 @@ func parseField[T any](r *tripReader, column string, parse func(string) (T, erro
 
 // parseZone normalizes white space, because the zone is used as a record key.
 func parseZone(text string) (string, error) {
-	if strings.ContainsRune(text, '\uFFFD') { // This also matches invalid UTF-8.
-		return "", errors.New("is not UTF-8 text; save the file as UTF-8")
-	}
 	return strings.Join(strings.Fields(text), " "), nil
 }
 

@@ -1,11 +1,9 @@
 package trips
 
 import (
-	"encoding/binary"
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf16"
 
 	"github.com/stretchr/testify/require"
 )
@@ -21,18 +19,9 @@ func TestParseTripsAcceptsCommonCSVVariants(t *testing.T) {
 		{Pickup: time.Date(2019, 3, 4, 16, 11, 55, 0, time.UTC), Passengers: 2, Cents: 930},
 	}
 	replace := func(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(twoTrips) }
-	inUTF16 := func(order binary.AppendByteOrder) (text string) {
-		var data []byte
-		for _, unit := range utf16.Encode([]rune("\ufeff" + twoTrips)) {
-			data = order.AppendUint16(data, unit)
-		}
-		return string(data)
-	}
 	for name, text := range map[string]string{
 		"plain":                     twoTrips,
 		"byte-order mark":           "\ufeff" + twoTrips,
-		"UTF-16, little-endian":     inUTF16(binary.LittleEndian),
-		"UTF-16, big-endian":        inUTF16(binary.BigEndian),
 		"CRLF":                      replace("\n", "\r\n"),
 		"CR":                        replace("\n", "\r"),
 		"no final newline":          strings.TrimSpace(twoTrips),
@@ -55,7 +44,7 @@ func TestParseTripsAcceptsCommonCSVVariants(t *testing.T) {
 		"no-break and other spaces": replace("Lenox Hill", " Lenox\u00a0 Hill", ",1,", ", 1 ,"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			trips, err := parseTrips(decodeText([]byte(text)))
+			trips, err := parseTrips(text)
 			require.NoError(t, err)
 			require.Equal(t, want, trips)
 		})
@@ -64,25 +53,27 @@ func TestParseTripsAcceptsCommonCSVVariants(t *testing.T) {
 
 func TestParseTripsErrorsNameLineColumnAndCause(t *testing.T) {
 	tests := map[string]struct{ old, new, want string }{
-		"empty file":           {twoTrips, "", `line 1: the header has no column "pickup"`},
-		"column missing":       {"total", "sum", `line 1: the header has no column "total"`},
-		"column twice":         {"color", "Total", `line 1: the header has the column "total" twice`},
-		"no trips":             {twoTrips[strings.Index(twoTrips, "\n"):], "\n", `line 2: there are no trips`},
-		"ambiguous date":       {"2019-03-04", "04/03/2019", `line 3, column "pickup": "04/03/2019 16:11:55" may have the day or the month first; write the year first, as in 2019-03-23 20:21:09`},
-		"no such date":         {"2019-03-04", "2019-02-30", `line 3, column "pickup": "2019-02-30 16:11:55" is not a time such as 2019-03-23 20:21:09`},
-		"header after a title": {"pickup,", "Trips\n\nstart,", `line 3: the header has no column "pickup"`},
-		"row after a title":    {twoTrips, "sep=,\nTrips\n" + twoTrips + "x", `record on line 6: wrong number of fields`},
-		"half a passenger":     {",2,", ",2.5,", `line 3, column "passengers": "2.5" is not a number of passengers`},
-		"no amount":            {"9.3", "NaN", `line 3, column "total": "NaN" is not an amount such as 12.95`},
-		"comma in an amount":   {"9.3", `"9,300"`, `line 3, column "total": "9,300" is not an amount such as 12.95`},
-		"first of two errors":  {"2,9.3", "x,y", `line 3, column "passengers": "x" is not a number of passengers`},
-		"Windows-1252":         {"Café", "Caf\xe9", `line 2, column "dropoff_zone": "Caf\xe9, SoHo" is not UTF-8 text; save the file as UTF-8`},
-		"field missing":        {"green,", "", `record on line 3: wrong number of fields`},
-		"quote in the field":   {"green", `gr"een`, `parse error on line 3, column 29: bare " in non-quoted-field`},
+		"empty file":            {twoTrips, "", `line 1: the header has no column "pickup"`},
+		"column missing":        {"total", "sum", `line 1: the header has no column "total"`},
+		"column twice":          {"color", "Total", `line 1: the header has the column "total" twice`},
+		"no trips":              {twoTrips[strings.Index(twoTrips, "\n"):], "\n", `line 2: there are no trips`},
+		"ambiguous date":        {"2019-03-04", "04/03/2019", `line 3, column "pickup": "04/03/2019 16:11:55" does not show the order of day, month and year; write a four-digit year first, as in 2019-03-23 20:21:09`},
+		"no such date":          {"2019-03-04", "2019-02-30", `line 3, column "pickup": "2019-02-30 16:11:55" is not a time such as 2019-03-23 20:21:09`},
+		"header after a title":  {"pickup,", "Trips\n\nstart,", `line 3: the header has no column "pickup"`},
+		"row after a title":     {twoTrips, "sep=,\nTrips\n" + twoTrips + "x", `record on line 6: wrong number of fields`},
+		"half a passenger":      {",2,", ",2.5,", `line 3, column "passengers": "2.5" is not a number of passengers`},
+		"no amount":             {"9.3", "NaN", `line 3, column "total": "NaN" is not an amount such as 12.95`},
+		"comma in an amount":    {"9.3", `"9,300"`, `line 3, column "total": "9,300" is not an amount such as 12.95`},
+		"first of two errors":   {"2,9.3", "x,y", `line 3, column "passengers": "x" is not a number of passengers`},
+		"Windows-1252":          {"Café", "Caf\xe9", `line 2 is not UTF-8 text; save the file as UTF-8`},
+		"UTF-16":                {"pickup", "\xff\xfep\x00i\x00", `line 1 is not UTF-8 text; save the file as UTF-8`},
+		"UTF-16 without a mark": {"pickup", "p\x00i\x00", `line 1 is not UTF-8 text; save the file as UTF-8`},
+		"field missing":         {"green,", "", `record on line 3: wrong number of fields`},
+		"quote in the field":    {"green", `gr"een`, `parse error on line 3, column 29: bare " in non-quoted-field`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			_, err := parseTrips(decodeText([]byte(strings.Replace(twoTrips, tt.old, tt.new, 1))))
+			_, err := parseTrips(strings.Replace(twoTrips, tt.old, tt.new, 1))
 			require.EqualError(t, err, tt.want)
 		})
 	}
@@ -99,7 +90,7 @@ func TestParseTripsAcceptsFormattedAmounts(t *testing.T) {
 func FuzzParseTrips(f *testing.F) {
 	f.Add([]byte("sep=,\nTrips\n" + twoTrips))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if trips, err := parseTrips(decodeText(data)); err != nil {
+		if trips, err := parseTrips(string(data)); err != nil {
 			require.ErrorContains(t, err, "line ")
 		} else {
 			require.NotEmpty(t, trips)

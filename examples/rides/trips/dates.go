@@ -9,102 +9,68 @@ import (
 	"time"
 )
 
-// dateFormatDetector infers whether a file writes 04/03/2019 with the day or the month first. A
-// date that is valid in only one order, such as 23/03/2019, determines the order for the whole
-// file.
-type dateFormatDetector struct {
-	dayFirst, monthFirst bool
-	// ruledOutLayouts[i] is true if some date in the file is invalid in twoDigitYearLayouts[i].
-	ruledOutLayouts [len(twoDigitYearLayouts)]bool
+// unambiguousLayouts show their order by themselves. Beside a month's name, a two-digit year comes
+// last, as spreadsheets write it.
+var unambiguousLayouts = []string{
+	"2006-1-2", "2006.1.2", "2.1.2006", "2-Jan-2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006",
+	"2-Jan-06", "2 Jan 06", "2 January 06", "Jan 2 06", "January 2 06",
 }
 
-// twoDigitYearLayouts are the possible layouts of a date with a two-digit year, such as 04/03/19.
-// The year may come first or last.
-var twoDigitYearLayouts = [...]string{"2-1-06", "1-2-06", "06-1-2"}
+// dateOrders has the layouts of the other dates: with the day, the month or the year first.
+var dateOrders = [...][]string{{"2-1-2006", "2-1-06", "2.1.06"}, {"1-2-2006", "1-2-06", "1.2.06"}, {"06-1-2", "06.1.2"}}
 
-var yearLastPattern = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d{4}\b`)
+// A dateParser parses the dates of one file. A date that is valid in only one order, such as
+// 23/03/2019, determines the order of those that are valid in several.
+type dateParser struct {
+	ruledOut [len(dateOrders)]bool
+}
 
-// observeDate narrows down the possible orders, given one date from the file.
-func (o *dateFormatDetector) observeDate(text string) {
-	if yearLastPattern.MatchString(text) {
-		_, day := parseWithLayouts(text, "2-1-2006")
-		_, month := parseWithLayouts(text, "1-2-2006")
-		o.dayFirst = o.dayFirst || day && !month
-		o.monthFirst = o.monthFirst || month && !day
-	}
-	if candidates := twoDigitYearCandidates(text); len(candidates) > 0 {
-		for i := range twoDigitYearLayouts {
-			if _, valid := candidates[i]; !valid {
-				o.ruledOutLayouts[i] = true
-			}
+// observe rules out the orders in which a date of the file is invalid.
+func (p *dateParser) observe(text string) {
+	valid := parseInEachOrder(text)
+	for order := range dateOrders {
+		if _, ok := valid[order]; !ok && len(valid) > 0 {
+			p.ruledOut[order] = true
 		}
 	}
 }
 
-// parse parses a date with a time of day. If the order of day, month and year is ambiguous, it
-// returns an error rather than guessing. In a date with a month name, a two-digit year is assumed
-// to come last, as spreadsheets write it.
-func (o *dateFormatDetector) parse(text string) (time.Time, error) {
-	t, ok := parseWithLayouts(text, "2006-1-2", "2006.1.2", "2.1.2006", "2-Jan-2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006",
-		"2-Jan-06", "2 Jan 06", "2 January 06", "Jan 2 06", "January 2 06")
-	if ok {
+// parse parses a date with a time of day. It fails if the file leaves the date ambiguous.
+func (p *dateParser) parse(text string) (time.Time, error) {
+	if t, ok := parseWithLayouts(text, unambiguousLayouts...); ok {
 		return t, nil
 	}
-	if candidates := twoDigitYearCandidates(text); len(candidates) > 0 {
-		return o.resolveTwoDigitYearDate(candidates)
+	valid := parseInEachOrder(text)
+	if len(valid) == 0 {
+		return time.Time{}, errors.New("is not a time such as 2019-03-23 20:21:09")
 	}
-	dayFirst, day := parseWithLayouts(text, "2-1-2006")
-	monthFirst, month := parseWithLayouts(text, "1-2-2006")
-	switch {
-	case !day && !month:
-		return t, errors.New("is not a time such as 2019-03-23 20:21:09")
-	case !month, dayFirst.Equal(monthFirst), day && o.dayFirst && !o.monthFirst:
-		return dayFirst, nil
-	case !day, o.monthFirst && !o.dayFirst:
-		return monthFirst, nil
+	if len(distinctTimes(valid)) > 1 {
+		maps.DeleteFunc(valid, func(order int, _ time.Time) bool { return p.ruledOut[order] })
 	}
-	return t, errors.New("may have the day or the month first; write the year first, as in 2019-03-23 20:21:09")
-}
-
-var twoDigitYearPattern = regexp.MustCompile(`^(\d\d?)[/.-](\d\d?)[/.-](\d\d?)([\sT,])`)
-
-// twoDigitYearCandidates returns the valid interpretations of a numeric date with a two-digit year,
-// keyed by index in twoDigitYearLayouts.
-func twoDigitYearCandidates(text string) map[int]time.Time {
-	if !twoDigitYearPattern.MatchString(text) {
-		return nil
-	}
-	text = twoDigitYearPattern.ReplaceAllString(text, "$1-$2-$3$4")
-	candidates := make(map[int]time.Time)
-	for i, layout := range twoDigitYearLayouts {
-		if t, ok := parseWithLayouts(text, layout); ok {
-			candidates[i] = t
-		}
-	}
-	return candidates
-}
-
-// uniqueTime returns the time that all candidates share. It returns false if there are no
-// candidates or if they differ.
-func uniqueTime(candidates map[int]time.Time) (time.Time, bool) {
-	times := slices.CompactFunc(slices.Collect(maps.Values(candidates)), time.Time.Equal)
-	if len(times) != 1 {
-		return time.Time{}, false
-	}
-	return times[0], true
-}
-
-// resolveTwoDigitYearDate chooses among the interpretations of one date. If they differ, it
-// discards those whose layout other dates in the file have ruled out.
-func (o *dateFormatDetector) resolveTwoDigitYearDate(candidates map[int]time.Time) (time.Time, error) {
-	if t, ok := uniqueTime(candidates); ok {
-		return t, nil
-	}
-	maps.DeleteFunc(candidates, func(i int, _ time.Time) bool { return o.ruledOutLayouts[i] })
-	if t, ok := uniqueTime(candidates); ok {
-		return t, nil
+	if times := distinctTimes(valid); len(times) == 1 {
+		return times[0], nil
 	}
 	return time.Time{}, errors.New("does not show the order of day, month and year; write a four-digit year first, as in 2019-03-23 20:21:09")
+}
+
+var shortFirstNumber = regexp.MustCompile(`^\d\d?\D`)
+
+// parseInEachOrder returns the valid interpretations of a date, by their index in dateOrders.
+func parseInEachOrder(text string) map[int]time.Time {
+	if !shortFirstNumber.MatchString(text) {
+		return nil
+	}
+	valid := make(map[int]time.Time)
+	for order, layouts := range dateOrders {
+		if t, ok := parseWithLayouts(text, layouts...); ok {
+			valid[order] = t
+		}
+	}
+	return valid
+}
+
+func distinctTimes(times map[int]time.Time) []time.Time {
+	return slices.CompactFunc(slices.SortedFunc(maps.Values(times), time.Time.Compare), time.Time.Equal)
 }
 
 var (

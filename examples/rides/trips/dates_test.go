@@ -26,9 +26,9 @@ func TestDatesWithTwoDigitYearsAreParsed(t *testing.T) {
 		{date: "23/03/19 20:21", other: "03/23/19 20:21", err: ambiguous},
 		{date: "2/30/19 20:21", err: "is not a time"},
 	} {
-		var order dateFormatDetector
-		order.observeDate(tt.date)
-		order.observeDate(tt.other)
+		var order dateParser
+		order.observe(tt.date)
+		order.observe(tt.other)
 		got, err := order.parse(tt.date)
 		if tt.err != "" {
 			require.ErrorContains(t, err, tt.err, tt.date)
@@ -40,9 +40,9 @@ func TestDatesWithTwoDigitYearsAreParsed(t *testing.T) {
 }
 
 func TestAmbiguousDateIsRejectedIfFileMixesDayAndMonthOrder(t *testing.T) {
-	var order dateFormatDetector
-	order.observeDate("23/03/2019 10:00")
-	order.observeDate("03/23/2019 10:00")
+	var order dateParser
+	order.observe("23/03/2019 10:00")
+	order.observe("03/23/2019 10:00")
 	_, err := order.parse("04/03/2019 10:00")
-	require.ErrorContains(t, err, "may have the day or the month first")
+	require.ErrorContains(t, err, "does not show the order")
 }
