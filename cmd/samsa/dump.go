@@ -25,7 +25,6 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 		if at, bad := cli.ParseStartPosition(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
 			return cli.UsageError(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
 		}
-		c.warnOfLeadingZero("-from", *start)
 		if info, err := os.Stat(c.args[0]); err == nil && info.Mode().IsRegular() {
 			path, err := filepath.Abs(c.args[0])
 			if err != nil {

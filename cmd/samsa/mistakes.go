@@ -31,22 +31,17 @@ func (c *invocation) warnOfMistakenArgs(cmd command, f *flagSet, args []string) 
 			i++
 			text = args[i]
 		}
-		if isIntegerFlag(given) {
-			c.warnOfLeadingZero("-"+name, text)
-		} else if cli.IsPathFlag(name) && name != "tls" { // the dialer checks -tls
+		if cli.IsPathFlag(name) && name != "tls" { // the dialer checks -tls
 			c.warnOf(cli.CheckPath("-"+name, text))
 		}
 	}
 }
 
-// warnOfMistakenVariable is like warnOfMistakenArgs, for a variable that has set a flag of f.
-func (c *invocation) warnOfMistakenVariable(f *flagSet, v host.Variable) {
-	switch {
-	case isIntegerFlag(f.Lookup(v.Flag)):
-		c.warnOfLeadingZero(v.Name, v.Value)
-	case cli.IsPathFlag(v.Flag):
+// warnOfMistakenVariable is like warnOfMistakenArgs, for a variable that has set a flag.
+func (c *invocation) warnOfMistakenVariable(v host.Variable) {
+	if cli.IsPathFlag(v.Flag) {
 		c.warnOf(v.CheckPath())
-	default:
+	} else {
 		c.warnOf(v.CheckText())
 	}
 }
@@ -61,12 +56,6 @@ func (c *invocation) warnOfListAsPrincipal() {
 func (c *invocation) warnOfSeparators(kind, name string) {
 	if name != "" && !slices.Equal(cli.SplitList(name), []string{name}) {
 		c.Warn("%.300q is one %s, whose name has a space or a comma; for several, repeat the command with each", name, kind)
-	}
-}
-
-func (c *invocation) warnOfLeadingZero(setting, text string) {
-	if octal, differs := cli.OctalValue(text); differs {
-		c.Warn("%s=%s is a decimal number, but earlier releases read it as octal %d; remove the leading zero", setting, text, octal)
 	}
 }
 

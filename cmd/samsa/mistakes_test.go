@@ -5,7 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,7 +35,6 @@ func TestServeNamesTheVariableAndTheCause(t *testing.T) {
 	for entry, want := range map[string]string{
 		"SAMSA_AUTO_CREATE=no":    "SAMSA_AUTO_CREATE: give true or false",
 		"SAMSA_MAX_GROUPS=10k":    "SAMSA_MAX_GROUPS: give a whole number",
-		"SAMSA_MAX_GROUPS=010":    "SAMSA_MAX_GROUPS=010 is a decimal number",
 		"SAMSA_ID='1'":            "SAMSA_ID: remove the quotes",
 		"SAMSA_ID=0":              "-id is set by SAMSA_ID",
 		"SAMSA_RACK=a # west":     "the comment in SAMSA_RACK",
@@ -53,29 +51,12 @@ func TestServeNamesTheVariableAndTheCause(t *testing.T) {
 	}
 }
 
-func TestServeKeepsAnOctalIDOnlyForItsDirectory(t *testing.T) {
-	dir := t.TempDir()
-	require.Zero(t, startServe(t, "-dir", dir, "-id", "8").awaitReady().stop())
-	b := startServe(t, "-dir", dir, "-id", "010").awaitReady()
-	require.Equal(t, 8, b.ID)
-	require.Contains(t, b.String(), "leading zero")
+func TestServeReadsAnIDWithALeadingZeroAsDecimal(t *testing.T) {
 	require.Equal(t, 10, startServe(t, "-dir", t.TempDir(), "-id", "010").awaitReady().ID)
 }
 
 func TestServeWarnsOfATinyCommitLimit(t *testing.T) {
 	require.Contains(t, startServe(t, "-max-commit-bytes", "32").awaitReady().String(), "such as 32MiB")
-}
-
-func TestOnlyAnExistingTopicKeepsAnOctalPartitionCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, v := startVirtualCluster(t, 1)
-		v.mustRun("topic create old -partitions 8")
-		for name, want := range map[string]int{"old": 8, "new": 10} {
-			v.requireExit(0, "", "topic create -partitions 010", name)
-			v.requireExit(0, "", "topic alter -partitions 010 -yes", name)
-			require.Len(t, unexported.KnownPartitions(v.client, name), want)
-		}
-	})
 }
 
 func TestACLCommandsWarnOfANameThatLooksLikeAList(t *testing.T) {

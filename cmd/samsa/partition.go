@@ -71,7 +71,7 @@ func (c *invocation) replicaStates(p namedPartition, info samsa.PartitionInfo) [
 			continue
 		}
 		requests.Go(func() {
-			status, _ := c.client.BrokerStatus(ctx, id) // a broker of an earlier release has none
+			status, _ := c.client.BrokerStatus(ctx, id) // the details are optional
 			for _, r := range status.Replicas {
 				if r.TopicPartition == p.topicPartition() {
 					states[i].end, states[i].bytes = r.End, r.Bytes

@@ -34,7 +34,7 @@ func serveBroker(f *flagSet) func(*invocation) error {
 			c.Warn("%s is ignored; samsa serve -help lists the variables", variable)
 		}
 		for _, v := range applied {
-			c.warnOfMistakenVariable(f, v)
+			c.warnOfMistakenVariable(v)
 		}
 		if err = s.complete(); err == nil {
 			err = flagNamer.RenameFields(s.run(c))

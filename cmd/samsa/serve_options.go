@@ -86,7 +86,6 @@ func setFlagsFromEnvironment(f *flagSet, environ []string) (unknown []string, er
 // complete fills in the defaults that depend on other flags, and validates the result. It opens no
 // port and writes no file, so a refused configuration has no effect.
 func (o *serveOptions) complete() error {
-	o.KeepOctalID()
 	err := cmp.Or(o.validateLocalBrokers(), o.ValidateBroker(), o.validateValues())
 	if err == nil {
 		o.store, err = o.BackupStore(nil)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/subtle"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,7 +15,6 @@ import (
 	"sync"
 	"time"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/samsalog/samsa/internal/cli"
@@ -123,7 +121,7 @@ var (
 // ignored.
 func parseUsers(contents []byte) (map[string]string, error) {
 	passwords := make(map[string]string)
-	for i, line := range lineBreak.Split(decodeUTF16(contents), -1) {
+	for i, line := range lineBreak.Split(string(contents), -1) {
 		line = strings.TrimPrefix(line, "\ufeff") // joined files have several byte order marks
 		if line = strings.TrimSpace(userComment.ReplaceAllString(line, "")); line == "" {
 			continue
@@ -131,10 +129,10 @@ func parseUsers(contents []byte) (map[string]string, error) {
 		name, password, _ := strings.Cut(line, ":")
 		name, password = strings.TrimSpace(name), strings.TrimSpace(password)
 		switch {
-		case name == "" || password == "":
-			return nil, fmt.Errorf("line %d is not NAME:PASSWORD", i+1)
 		case !utf8.ValidString(line) || strings.ContainsFunc(name+password, unicode.IsControl):
 			return nil, fmt.Errorf("line %d has control characters or an unknown encoding; save the file as UTF-8 text", i+1)
+		case name == "" || password == "":
+			return nil, fmt.Errorf("line %d is not NAME:PASSWORD", i+1)
 		case passwords[name] != "":
 			return nil, fmt.Errorf("line %d repeats the name of an earlier line; remove one of them", i+1)
 		case htpasswdHash.MatchString(password):
@@ -143,19 +141,4 @@ func parseUsers(contents []byte) (map[string]string, error) {
 		passwords[name] = password
 	}
 	return passwords, nil
-}
-
-// decodeUTF16 decodes text that begins with a UTF-16 byte order mark, as Windows PowerShell writes
-// it. It returns other text unchanged.
-func decodeUTF16(text []byte) string {
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(text) >= 2 && len(text)%2 == 0 && order.Uint16(text) == 0xfeff {
-			units := make([]uint16, len(text)/2)
-			for i := range units {
-				units[i] = order.Uint16(text[2*i:])
-			}
-			return string(utf16.Decode(units))
-		}
-	}
-	return string(text)
 }

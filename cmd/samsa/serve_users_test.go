@@ -32,8 +32,6 @@ func TestParseUsersAcceptsFilesAsEditorsSaveThem(t *testing.T) {
 		"joined files":     "\ufeff# first\nann:a:b#c d\n\ufeffzoë:pw\n",
 		"comments":         "# users\n\n  # bob:old\nann:a:b#c d # analyst\nzoë:pw\t#\n",
 		"spaces":           "  ann : a:b#c d  \n\tzoë:\tpw\t\n",
-		"UTF-16LE":         encodeUTF16(binary.LittleEndian, "ann:a:b#c d\r\nzoë:pw\r\n"),
-		"UTF-16BE":         encodeUTF16(binary.BigEndian, "ann:a:b#c d\r\nzoë:pw\r\n"),
 	} {
 		users, err := parseUsers([]byte(contents))
 		require.NoError(t, err, name)
@@ -51,7 +49,9 @@ func TestParseUsersNamesTheLineWithoutQuotingIt(t *testing.T) {
 		"ann:s3cret\nann:s3cret": "line 2 repeats the name",
 		"ann:s3cret\xe9":         "save the file as UTF-8",
 		"ann:s3cret\x00":         "control characters",
-		"ann:$2y$05$s3cret" + strings.Repeat("x", 47): "give the password itself",
+		encodeUTF16(binary.LittleEndian, "# users\r\nann:s3cret\r\n"): "line 1 has control characters or an unknown encoding; save the file as UTF-8",
+		encodeUTF16(binary.BigEndian, "ann:s3cret"):                   "save the file as UTF-8",
+		"ann:$2y$05$s3cret" + strings.Repeat("x", 47):                 "give the password itself",
 	} {
 		_, err := parseUsers([]byte(contents))
 		require.ErrorContains(t, err, want, "%q", contents)

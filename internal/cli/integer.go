@@ -20,10 +20,3 @@ func ParseInt(text string, bits int) (int64, error) {
 	}
 	return n, nil
 }
-
-// OctalValue returns the number that earlier releases read text as, and whether that differs from [ParseInt].
-func OctalValue(text string) (octal int64, differs bool) {
-	octal, err := strconv.ParseInt(strings.TrimSpace(text), 0, 64)
-	decimal, _ := ParseInt(text, 64)
-	return octal, err == nil && octal != decimal
-}

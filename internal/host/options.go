@@ -50,8 +50,6 @@ type Options struct {
 	Insecure   bool
 
 	SuperUser string // a principal that the broker makes a super user when it starts
-
-	idText string // the value of -id as it was given
 }
 
 // Flags is implemented by a flag.FlagSet, and by [Settings].
