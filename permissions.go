@@ -143,8 +143,8 @@ func (c *Client) RemoveSuperUser(ctx context.Context, principal string) error {
 // [ErrUnsupported] while a broker runs with [Config.RequireACLs].
 //
 // Switching on fails with [ErrDenied] if this client could not switch off again, and with [ErrUnsupported] if a
-// broker could not enforce ACLs: it runs an earlier release, or has TLS without tcp.Config.BrokerName. The error
-// names that broker. If such a broker joins later, it stops, and must be upgraded or given a BrokerName. Without TLS,
+// broker could not enforce ACLs, because it has TLS without tcp.Config.BrokerName. The error
+// names that broker. If such a broker joins later, it stops, and must be given a BrokerName. Without TLS,
 // anyone who reaches a broker's port can pose as a broker.
 func (c *Client) EnforceACLs(ctx context.Context, on bool) error {
 	return cluster.WrapError("set the enforcement of ACLs", c.router.ChangeACLs(ctx, acl.Change{Enforce: &on}))

@@ -400,8 +400,7 @@ func (p *Partition) Bounds(ctx context.Context) (start Offset, end PartitionEnd,
 // A new producer cannot resolve the outcome, so read the partition instead. Do so too if the error also
 // matches [ErrOutOfRange], which usually means that the record at that offset has been deleted.
 //
-// SendIf needs an idempotent producer, which is the default. If the partition's leader runs an
-// earlier release, or Apache Kafka, the error matches [ErrUnsupported].
+// SendIf needs an idempotent producer, which is the default. On Apache Kafka, the error matches [ErrUnsupported].
 //
 // A plain send moves the end, and is never rejected. [Client.AddPartitions] changes the partition of a
 // key, but does not move its records.

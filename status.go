@@ -53,7 +53,7 @@ type BrokerStatus struct {
 	Uptime  time.Duration  // time since the broker was opened
 	Backups []BackupStatus `json:",omitempty"` // sorted by archive
 
-	Limits []LimitStatus `json:",omitempty"` // empty for an earlier release
+	Limits []LimitStatus `json:",omitempty"`
 
 	// Unreachable lists the brokers that are running, but from which this one cannot fetch records, for
 	// example because their names do not resolve or a link drops large packets. Links are tested only
@@ -110,8 +110,8 @@ type ReplicaStatus struct {
 // does not retry. If the broker's disk hangs, the broker responds within a second, and reports the
 // sizes as unknown.
 //
-// The client needs [OpDescribe] without a topic or group. If the broker runs an older release or is
-// Apache Kafka, the error matches [ErrUnsupported]. Package service/health evaluates the statuses
+// The client needs [OpDescribe] without a topic or group. On Apache Kafka,
+// the error matches [ErrUnsupported]. Package service/health evaluates the statuses
 // of all brokers.
 func (c *Client) BrokerStatus(ctx context.Context, id BrokerID) (BrokerStatus, error) {
 	resp, err := c.router.BrokerStatus(ctx, id)

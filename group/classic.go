@@ -1,6 +1,7 @@
 package group
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -50,8 +51,6 @@ func (c *Coordinator) handleClassic(token uint64, r *classic.Request) {
 		c.replyClassic(token, r, classic.Response{Error: classic.UnknownMemberID})
 	case r.Op == classic.Commit && c.Gone():
 		c.replyClassic(token, r, classic.Response{Error: classic.GroupIDNotFound})
-	case r.Op == classic.Join && c.awaitsLegacyProxy():
-		c.replyClassic(token, r, classic.Response{Error: classic.CoordinatorLoadInProgress})
 	case r.Op == classic.Join && c.inClassicMode() && c.lacksCommonAssignor(r):
 		c.leaveClassicMode()
 		c.replyClassic(token, r, c.translate(r))
@@ -109,7 +108,7 @@ func (c *Coordinator) commitForClient(m *member, r *classic.Request, mode offset
 func (c *Coordinator) refusesOtherProtocols() bool {
 	return slices.ContainsFunc(c.memberIDs, func(id string) bool {
 		m := c.members[id]
-		return m.classic != nil && !m.classic.Subscription.Translatable || m.isLegacyProxy() && !m.options.Away
+		return m.classic != nil && !m.classic.Subscription.Translatable
 	})
 }
 
@@ -149,9 +148,11 @@ func (c *Coordinator) classicMembers() (all []*classic.Member) {
 	return all
 }
 
+// removalSequence is the sequence number of a heartbeat that removes a member on its behalf.
+const removalSequence = math.MaxInt64
+
 // handleHeartbeatForClassicMember handles a heartbeat that names a classic client. Only the
-// requests with which tools and listeners remove a member count. Any other comes from the proxy
-// that an earlier release ran for the client.
+// requests with which tools and listeners remove a member count.
 func (c *Coordinator) handleHeartbeatForClassicMember(token uint64, m *member, r *HeartbeatRequest) {
 	switch {
 	case r.Epoch >= Join || r.Sequence != removalSequence:

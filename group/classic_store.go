@@ -59,13 +59,7 @@ func (c *Coordinator) writeClassicMember(m *member, client *classic.Member) {
 	if m.classic == nil || !equalMemberRecords(rec, m.record) {
 		c.writeRecord(rec)
 	}
-	options := OptionsRecord{Member: client.ID, Instance: client.Instance, Assignor: canonicalAssignorName(sub.Assignor)}
-	if !sub.Translatable {
-		// If a coordinator of an earlier release takes over, its listener replaces members with this
-		// instance ID. Any other member would make it reject the clients for good.
-		options.Instance = classic.ProxyInstanceID
-	}
-	c.writeMemberOptions(m, options)
+	c.writeMemberOptions(m, OptionsRecord{Member: client.ID, Instance: client.Instance, Assignor: canonicalAssignorName(sub.Assignor)})
 	c.writeRecord(classicMemberRecord{client.ID, client})
 }
 

@@ -2,6 +2,7 @@ package group
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -82,23 +83,6 @@ func TestConsumerIsRefusedIfClientsMustAssign(t *testing.T) {
 	require.Equal(t, before, f.Info())
 }
 
-func TestEarlierReleaseTakesOverClassicGroup(t *testing.T) {
-	for _, translatable := range []bool{true, false} {
-		f := newClassicFixture(t, translatable)
-		f.reload(true)
-		m := f.Info().Members[0]
-		require.Equal(t, modelMask(1).ids(), m.Assigned)
-		require.True(t, f.members["m"].mayCommit(m.Assigned[0], 1), "the generation is a valid epoch")
-		require.Equal(t, map[bool]string{true: "i", false: classic.ProxyInstanceID}[translatable], m.Instance)
-
-		require.NotContains(t, f.joinAsConsumer("").Assignment.Partitions, m.Assigned[0])
-		f.reload(false)
-		require.False(t, f.inClassicMode(), "the classic records are outdated")
-		want := map[bool]classic.Error{true: classic.RebalanceInProgress, false: classic.UnknownMemberID}[translatable]
-		require.Equal(t, want, f.send(fromFixtureClient(classic.Heartbeat)).Error)
-	}
-}
-
 func TestConsumerTakesInstanceIDOfClassicClientOnlyAfterItsRemoval(t *testing.T) {
 	f := newClassicFixture(t, true)
 	require.Equal(t, partition.UnreleasedInstance, f.joinAsConsumer("i").Code)
@@ -118,4 +102,16 @@ func TestClassicAssignmentFollowsRecreatedTopic(t *testing.T) {
 	topics[0].ID = partition.UUID{9}
 	f.step(Changed{Topics: topics})
 	require.Equal(t, []partition.ID{topics[0].Partition(0)}, f.Info().Members[0].Assigned)
+}
+
+func TestStoredProxyOfAllClientsIsDroppedAtLoad(t *testing.T) {
+	proxyID := strings.Repeat("A", 26) + "-" + strings.Repeat("B", 26)
+	for id, want := range map[string]int{proxyID: 0, "an application's consumer": 1} {
+		f := &classicFixture{Coordinator: NewCoordinator("g", Config{}), t: t}
+		join := HeartbeatRequest{Group: "g", Member: id, Instance: storedProxyInstanceID, Sequence: 1, Topics: []string{"a"}}
+		f.step(Heartbeat{Token: 1, Request: join, Topics: modelTopics})
+		require.Len(t, f.Info().Members, 1)
+		f.reload(false)
+		require.Len(t, f.Info().Members, want, id)
+	}
 }

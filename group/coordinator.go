@@ -194,8 +194,7 @@ type Coordinator struct {
 	metadata       metadataProgress   // belongs to the Service
 	revocationWait revocationWait
 
-	classic             classic.Group // has members only in classic mode
-	legacyProxyGraceEnd time.Time     // see legacyProxyGrace
+	classic classic.Group // has members only in classic mode
 
 	share *share.Group // nil unless the name has been used for a share group; see share.go
 

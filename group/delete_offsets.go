@@ -72,8 +72,5 @@ func (c *Coordinator) mayUseAny(commits []offsets.PartitionCommit) bool {
 // hidesSubscriptions reports whether the members are Kafka clients whose topics the coordinator does not
 // know, such as the workers of Kafka Connect.
 func (c *Coordinator) hidesSubscriptions() bool {
-	if c.inClassicMode() {
-		return c.classic.ProtocolType != consumerProtocolType
-	}
-	return slices.ContainsFunc(c.memberIDs, func(id string) bool { return c.members[id].isLegacyProxy() })
+	return c.inClassicMode() && c.classic.ProtocolType != consumerProtocolType
 }

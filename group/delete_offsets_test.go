@@ -1,7 +1,6 @@
 package group
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -65,10 +64,6 @@ func TestDeleteIfUnusedDeletesAllOrNothing(t *testing.T) {
 		{"a classic consumer of another topic", joinClassic("consumer", "a"), "b0 b1", -1, true},
 		{"a classic consumer", joinClassic("consumer", "a"), "b0 a0", -1, false},
 		{"a classic client that is no consumer", joinClassic("connect", "a"), "b0", -1, false},
-		{"the proxy of an earlier release", func(s *coordinatorDriver) {
-			id := strings.Repeat("A", 26) + "-" + strings.Repeat("B", 26)
-			s.heartbeatRoundTrip(HeartbeatRequest{Member: id, Topics: []string{}, Instance: classic.ProxyInstanceID})
-		}, "b0", -1, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := newCoordinatorDriver(t)

@@ -3,9 +3,14 @@ package group
 import (
 	"slices"
 
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
+
+// storedProxyInstanceID names the member that stood for all clients of a classic group in the data of 0.2.0. It has
+// no process, and would keep those clients from assigning.
+const storedProxyInstanceID = "kafka-clients"
 
 // Load applies one stored record, and must be called before the Loaded input. The log may have been
 // compacted, so each record simply replaces the previous one with the same key, and nothing is
@@ -29,6 +34,9 @@ func (c *Coordinator) finishLoading() {
 		}
 	}
 	c.restoreSubscriptionSpec()
+	if m := c.memberByInstanceID(storedProxyInstanceID); m != nil && m.classic == nil && classic.IsProxyID(m.record.Member) {
+		c.removeMember(m)
+	}
 	for _, id := range c.stalePartitionOwners() {
 		c.removeMember(c.members[id])
 	}

@@ -111,7 +111,7 @@ func (c *Coordinator) handleHeartbeat(token uint64, r *HeartbeatRequest) {
 	case m != nil && m.classic != nil:
 		c.handleHeartbeatForClassicMember(token, m, r)
 		return
-	case m == nil && r.Epoch == Join && c.refusesOtherProtocols() && (r.Instance != classic.ProxyInstanceID || c.inClassicMode()):
+	case m == nil && r.Epoch == Join && c.refusesOtherProtocols():
 		c.stepOutput.Refused = strings.TrimSpace(r.Client + " " + r.Member)
 		c.reply(token, HeartbeatResponse{Code: partition.Unsupported, Reason: refusalReason})
 		return
@@ -286,9 +286,6 @@ func (c *Coordinator) completeDelayedHeartbeat(m *member, r HeartbeatResponse) {
 // removeMember removes a member that has left or is being fenced, and frees its partitions.
 func (c *Coordinator) removeMember(m *member) {
 	c.completeDelayedHeartbeat(m, HeartbeatResponse{Code: partition.FencedMember})
-	if m.isLegacyProxy() {
-		c.legacyProxyGraceEnd = c.now.Add(legacyProxyGrace)
-	}
 	c.writeMemberTombstones(m)
 	c.needsRebalance = true
 }

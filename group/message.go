@@ -114,7 +114,7 @@ type (
 		Status          Status
 		Epoch           GroupEpoch
 		AssignmentEpoch GroupEpoch
-		Assignor        string                // empty if the coordinator runs an earlier release
+		Assignor        string
 		Members         []MemberInfo          // sorted by member ID
 		Commits         []offsets.FetchAnswer // sorted by partition ID
 		Classic         *classic.Description  // the state of Kafka's classic protocol; nil if the group has none

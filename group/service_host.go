@@ -19,12 +19,8 @@ func (s *Service) newTerm(ctx context.Context) *coordinatorTerm {
 	}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.sequencer = coordinator.NewSequencer(termHost{s, t})
-	cfg := txn.Config{NewProducerID: func() int64 { return s.cfg.Transactions.NewProducerID() }}
-	if peers, ok := s.cfg.Transactions.(optional.MarkerBatching); ok {
-		cfg.MetadataLevel = peers.MetadataLevel
-	}
 	t.transactions = coordinator.NewTransactions(t.sequencer, coordinator.TransactionConfig{
-		Config:       cfg,
+		Config:       txn.Config{NewProducerID: func() int64 { return s.cfg.Transactions.NewProducerID() }},
 		FirstVersion: rand.Uint64(),
 		ScheduleTick: func(time.Time) { s.wakeTickLoop() },
 		Meter:        t.meter,

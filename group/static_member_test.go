@@ -178,8 +178,6 @@ func TestStaticMemberJoinsAndLeavesWithInstanceID(t *testing.T) {
 		{"retries while another member may have the instance", []SessionInput{Tick{}, errorResponse(1, partition.UnreleasedInstance), Tick{}}, `0 "i"`},
 		{"ends when another live member has it", []SessionInput{Tick{}, errorResponse(1, partition.FencedInstance)}, "fatal fenced instance id"},
 		{"leaves temporarily", []SessionInput{Tick{}, Quit{}}, `-2 ""`},
-		{"drops the instance for a coordinator of an earlier release", []SessionInput{Tick{}, errorResponse(1, partition.Unsupported), Tick{}}, `0 ""`},
-		{"leaves permanently after dropping the instance", []SessionInput{Tick{}, errorResponse(1, partition.Unsupported), Tick{}, Quit{}}, `-1 ""`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			now := time.Unix(1_700_000_000, 0)

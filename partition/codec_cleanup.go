@@ -10,7 +10,7 @@ import (
 // if one of them is set, so that all other topics keep the bytes that earlier releases read.
 
 // hasCleanupSettings reports whether any cleanup setting is set. These settings control segment
-// rolling and compaction, and were added in [LevelOfCleanupSettings].
+// rolling and compaction, and were added in metadata level 4.
 func (c TopicConfig) hasCleanupSettings() bool {
 	return c.SegmentAge != 0 || c.MinCompactionLag != 0 || c.MaxCompactionLag != 0 || c.TombstoneRetention != 0 || c.CompactAndDelete
 }

@@ -25,13 +25,12 @@ func (d *decoder) readChangeTopicWithKeyHistory() ChangeTopic {
 	r.Expect.KeyHistory = d.Bool()
 	r.Config.KeyHistory = d.Bool()
 	if !r.hasKeyHistory() {
-		d.failMalformedf("topic record of level %d without KeyHistory", LevelOfKeyHistory)
+		d.failMalformedf("topic record of level %d without KeyHistory", levelOfKeyHistory)
 	}
 	return r
 }
 
-// encodeKeyHistoryIfSet writes KeyHistory, if it is set, as an optional field of a request. A
-// controller of an earlier release would skip it, so a client sends it only from [LevelOfKeyHistory] on.
+// encodeKeyHistoryIfSet writes KeyHistory, if it is set, as an optional field of a request.
 func (c TopicConfig) encodeKeyHistoryIfSet(w *wire.Writer) {
 	if c.KeyHistory {
 		w.Bool(true)

@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/transport/wire"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/transport/wire"
 )
 
 func topicWithKeyHistory() Topic {
@@ -36,7 +37,7 @@ func TestKeyHistoryEncodingMatchesGoldenFile(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []Record{rec}, recs)
 	}
-	table, err := Restore(Image{Offset: 9, Level: LevelOfKeyHistory, Topics: []Topic{topic}})
+	table, err := Restore(Image{Offset: 9, Level: levelOfKeyHistory, Topics: []Topic{topic}})
 	require.NoError(t, err)
 	got = append(got, hex.EncodeToString(table.Snapshot()))
 	decoded, err := DecodeSnapshot(table.Snapshot())
@@ -98,7 +99,7 @@ func TestTableKeepsKeyHistoryAndItsPartitions(t *testing.T) {
 	for _, keyHistory := range []bool{false, true} {
 		topic := topicWithAllSettings()
 		topic.Config.KeyHistory = keyHistory
-		table, err := Restore(Image{Offset: 9, Level: LevelOfKeyHistory, Brokers: []Broker{{ID: 1, Epoch: 2}}, Topics: []Topic{topic}})
+		table, err := Restore(Image{Offset: 9, Level: levelOfKeyHistory, Brokers: []Broker{{ID: 1, Epoch: 2}}, Topics: []Topic{topic}})
 		require.NoError(t, err)
 		off := topicWithAllSettings().Config
 		off.Retention = time.Hour

@@ -506,8 +506,7 @@ func DecodeImage(b []byte) (Image, error) {
 	return m, err
 }
 
-// Encode appends m to a message. A controller of an earlier release would skip the optional
-// fields, so requests that have them use separate kinds, or wait for a metadata level.
+// Encode appends m to a message.
 func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 	m.Config.encode(w)
 	w.Field(1, func(w *wire.Writer) {

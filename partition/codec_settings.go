@@ -6,14 +6,14 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// The additions of [LevelOfKafkaConfigs] are encoded apart from the rest of a topic, and only if
+// The additions of metadata level 6 are encoded apart from the rest of a topic, and only if
 // one of them is set, so that all other topics keep the bytes that earlier releases read.
 
 // maxKafkaConfigsLength limits Topic.KafkaConfigs.
 const maxKafkaConfigsLength = 64 << 10
 
 // hasTimestampSettings reports whether any timestamp setting is set. These settings were added in
-// [LevelOfKafkaConfigs].
+// metadata level 6.
 func (c TopicConfig) hasTimestampSettings() bool {
 	return c.LogAppendTime || c.MaxTimestampAge != 0 || c.MaxTimestampAhead != 0
 }
@@ -101,7 +101,7 @@ func (d *decoder) readCompleteChangeTopic() ChangeTopic {
 	return r
 }
 
-// encodeAdditions writes the fields of a topic that [LevelOfKafkaConfigs] has added.
+// encodeAdditions writes the fields of a topic that metadata level 6 has added.
 func (t Topic) encodeAdditions(w *wire.Writer) {
 	t.Config.encodeTimestampSettings(w)
 	w.String(t.KafkaConfigs)

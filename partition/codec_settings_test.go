@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/transport/wire"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/transport/wire"
 )
 
 func topicWithAllSettings() Topic {
@@ -34,7 +35,7 @@ func TestCompleteTopicEncodingMatchesGoldenFile(t *testing.T) {
 			require.Equal(t, []Record{rec}, recs)
 		}
 	}
-	table, err := Restore(Image{Offset: 9, Level: LevelOfKafkaConfigs, Topics: []Topic{topicWithAllSettings()}})
+	table, err := Restore(Image{Offset: 9, Level: levelOfKafkaConfigs, Topics: []Topic{topicWithAllSettings()}})
 	require.NoError(t, err)
 	got = append(got, hex.EncodeToString(table.Snapshot()))
 	golden, err := os.ReadFile("testdata/golden/level-6.txt")

@@ -22,7 +22,7 @@ const (
 
 // Defaults for the zero values of the [TopicConfig] cleanup settings. Unlike the other defaults,
 // they are not stored with the topic, so a topic without cleanup settings does not require
-// [LevelOfCleanupSettings].
+// metadata level 4.
 const (
 	DefaultMaxCompactionLag   = 24 * time.Hour
 	DefaultTombstoneRetention = 24 * time.Hour

@@ -42,7 +42,7 @@ func TestSnapshotDoesNotMixUpSettingsOfAdjacentTopics(t *testing.T) {
 	}
 	table, err := Restore(Image{Topics: topics})
 	require.NoError(t, err)
-	table.Apply(7, []Record{SetLevel{Level: LevelOfCleanupSettings}})
+	table.Apply(7, []Record{SetLevel{Level: levelOfCleanupSettings}})
 	decoded, err := DecodeSnapshot(table.Snapshot())
 	require.NoError(t, err)
 	require.Equal(t, table, decoded)
@@ -80,7 +80,7 @@ func TestTopicCleanupSettingsAreValidatedComparedAndAltered(t *testing.T) {
 	changed, err := base.With(TopicConfig{CompactAndDelete: true})
 	require.NoError(t, err)
 	require.True(t, changed.Compact)
-	require.EqualValues(t, LevelOfCleanupSettings, changed.Level())
+	require.EqualValues(t, levelOfCleanupSettings, changed.Level())
 
 	for want, change := range map[string]TopicConfig{
 		"SegmentAge is 30ns":        {SegmentAge: 30},

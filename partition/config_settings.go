@@ -69,7 +69,7 @@ var topicSettings = []settingGroup{
 			remedy: immutable[Durability],
 		},
 	}},
-	{level: LevelOfKeyHash, settings: []anySetting{
+	{level: levelOfKeyHash, settings: []anySetting{
 		setting[KeyHash]{
 			name:   "KeyHash",
 			field:  func(c *TopicConfig) *KeyHash { return &c.KeyHash },
@@ -77,7 +77,7 @@ var topicSettings = []settingGroup{
 			remedy: immutable[KeyHash],
 		},
 	}},
-	{level: LevelOfCleanupSettings, checkCombination: checkCompactionLags, settings: []anySetting{
+	{level: levelOfCleanupSettings, checkCombination: checkCompactionLags, settings: []anySetting{
 		setting[time.Duration]{
 			name:      "SegmentAge",
 			field:     func(c *TopicConfig) *time.Duration { return &c.SegmentAge },
@@ -107,7 +107,7 @@ var topicSettings = []settingGroup{
 			field: func(c *TopicConfig) *bool { return &c.CompactAndDelete },
 		},
 	}},
-	{level: LevelOfKafkaConfigs, settings: []anySetting{
+	{level: levelOfKafkaConfigs, settings: []anySetting{
 		setting[bool]{
 			name:  "LogAppendTime",
 			field: func(c *TopicConfig) *bool { return &c.LogAppendTime },
@@ -125,7 +125,7 @@ var topicSettings = []settingGroup{
 			check:     atLeast(time.Millisecond, "no limit"),
 		},
 	}},
-	{level: LevelOfKeyHistory, checkCombination: checkKeyHistory, settings: []anySetting{
+	{level: levelOfKeyHistory, checkCombination: checkKeyHistory, settings: []anySetting{
 		setting[bool]{
 			name:   "KeyHistory",
 			field:  func(c *TopicConfig) *bool { return &c.KeyHistory },

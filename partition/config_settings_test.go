@@ -36,11 +36,11 @@ func TestEveryTopicConfigFieldHasOneRowInTopicSettings(t *testing.T) {
 func TestEveryTopicSettingIsStoredInRecordOfItsLevel(t *testing.T) {
 	levelOfType := map[byte]int32{
 		typeCreateTopic:            1,
-		typeCreateTopicWithKeyHash: LevelOfKeyHash,
-		typeCreateTopicExtended:    LevelOfCleanupSettings,
-		typeCreateTopicComplete:    LevelOfKafkaConfigs,
+		typeCreateTopicWithKeyHash: levelOfKeyHash,
+		typeCreateTopicExtended:    levelOfCleanupSettings,
+		typeCreateTopicComplete:    levelOfKafkaConfigs,
 
-		typeCreateTopicWithKeyHistory: LevelOfKeyHistory,
+		typeCreateTopicWithKeyHistory: levelOfKeyHistory,
 	}
 	for field := range reflect.TypeFor[TopicConfig]().Fields() {
 		c := withField(TopicConfig{KeyHash: XXHash64}, field.Name, 1)

@@ -28,7 +28,7 @@ type deletion struct {
 }
 
 // TracksDeletions reports whether the metadata level lets the table store unconfirmed deletions.
-func (t *Table) TracksDeletions() bool { return t.Level() >= LevelOfReplacement }
+func (t *Table) TracksDeletions() bool { return t.Level() >= levelOfDeletions }
 
 // UnconfirmedDeletions returns the deleted topics of which a broker may still have replicas.
 func (t *Table) UnconfirmedDeletions(broker BrokerID) map[UUID]bool {

@@ -26,7 +26,7 @@ func TestTableStoresDeletionsUntilEachBrokerConfirms(t *testing.T) {
 	apply(create(1), create(2), DeleteTopic{UUID{1}})
 	require.Empty(t, table.deletionBacklogs, "earlier releases must be able to read the snapshot")
 
-	apply(SetLevel{LevelOfReplacement})
+	apply(SetLevel{levelOfDeletions})
 	apply(create(3), DeleteTopic{UUID{2}})
 	apply(DeleteTopic{UUID{3}})
 	require.Equal(t, map[UUID]bool{{2}: true, {3}: true}, table.UnconfirmedDeletions(1))

@@ -5,8 +5,8 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// EnableTransactionsRequest asks the controller to raise the metadata level to
-// [LevelOfTransactions]. The response is a [ChangeResponse].
+// EnableTransactionsRequest is for 0.9.0 only, whose brokers send it below metadata level 8. It has the
+// effect of a request for [MinLevel]. The response is a [ChangeResponse].
 type EnableTransactionsRequest struct {
 	Seen log.Offset // as in the other admin requests
 }

@@ -31,7 +31,7 @@ type (
 		Transaction string
 		Join        bool
 		// DeferJoin lets the leader skip that, because the producer will name the partition when it
-		// ends the transaction. It needs [LevelOfDeferredJoins].
+		// ends the transaction.
 		DeferJoin bool
 		// NewWork means that the transaction consumes no records. A broker that is short of space refuses
 		// it as early as a batch outside of transactions.
@@ -267,7 +267,7 @@ type (
 		Predecessors []UUID
 
 		// Age is the time since the cluster was founded. It is negative unless the responding broker has
-		// taken part in that. ReportsAge is false for a broker of release 0.6.0 or earlier.
+		// taken part in that. ReportsAge is false for Apache Kafka.
 		Age        time.Duration
 		ReportsAge bool
 

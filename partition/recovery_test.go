@@ -3,9 +3,10 @@ package partition
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/transport/wire"
-	"github.com/stretchr/testify/require"
 )
 
 func TestMinISRWaiverLastsUntilEnoughReplicasAreInSync(t *testing.T) {
@@ -15,7 +16,7 @@ func TestMinISRWaiverLastsUntilEnoughReplicasAreInSync(t *testing.T) {
 	table, err := Restore(Image{Offset: 1, Brokers: brokers, Topics: []Topic{{ID: id.Topic, Config: config, Partitions: []*State{{Replicas: replicas}}}}})
 	require.NoError(t, err)
 	table.Recover(100, brokers, map[ID]State{id: {Replicas: replicas, ELR: []BrokerID{1}}})
-	require.Equal(t, int32(LevelOfClusterOperations), table.Level())
+	require.Equal(t, int32(MinLevel), table.Level())
 
 	for i, step := range []struct {
 		isr    []BrokerID

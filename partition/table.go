@@ -23,7 +23,7 @@ type Table struct {
 	replication          map[UUID]ReplicationHistory
 	metadataLevel        int32 // metadata level; 0 means 1
 
-	cleanupSettingsEnabledAt log.Offset // offset of the entry that reached LevelOfCleanupSettings; 0 until then
+	cleanupSettingsEnabledAt log.Offset // offset of the entry that reached levelOfCleanupSettings; 0 until then
 
 	recoveredAt  log.Offset // see Recovery
 	minISRWaived map[ID]bool

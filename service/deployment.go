@@ -186,7 +186,6 @@ func validatePath(v host.Variable) error {
 
 // complete derives the settings that depend on others, and validates the result.
 func (d *deployment) complete() (err error) {
-	d.KeepOctalID()
 	switch d.mode {
 	case modeStandalone, modeClient:
 	case modeTCP:

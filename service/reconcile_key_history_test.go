@@ -12,7 +12,6 @@ import (
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
-	"github.com/samsalog/samsa/service/internal/statetest"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -80,22 +79,6 @@ func TestAppKeepsKeyHistoryOffUntilTopicHasItsPartitions(t *testing.T) {
 	})
 }
 
-func TestKeyHistoryNeedsFinalizedUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := samsatest.SetupConfig(t, samsatest.Config{Dir: statetest.OldClusterDir(t)}).Client()
-		cfg := samsa.TopicConfig{Name: "events", KeyHistory: true}
-		err := client.CreateTopic(t.Context(), cfg)
-		require.ErrorIs(t, err, samsa.ErrUnsupported)
-		require.ErrorContains(t, err, "samsa upgrade finalize")
-		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "events"}))
-		require.ErrorIs(t, client.AlterTopic(t.Context(), cfg), samsa.ErrUnsupported)
-
-		require.NoError(t, client.FinalizeUpgrade(t.Context()))
-		require.NoError(t, client.AlterTopic(t.Context(), cfg))
-	})
-}
-
-// A new cluster has the first metadata level until its last voter has started.
 func TestTopicWithKeyHistoryWaitsForAllVotersOfNewCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()

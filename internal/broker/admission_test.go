@@ -84,7 +84,7 @@ func TestServerWaitsForRegistrationOfSender(t *testing.T) {
 	})
 }
 
-// A broker of an earlier release passes the stamp to its decoders. So does this one with the inner of two.
+// A broker passes the inner of two stamps to its decoders.
 func TestEveryRequestDecoderSkipsStamp(t *testing.T) {
 	forEachCase(t, func(t *testing.T, b *testBroker, _ authorizationCase, f transport.Frame) {
 		want, _, err := b.call(t, "", f)

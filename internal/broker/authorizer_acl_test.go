@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/share"
@@ -69,7 +70,6 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 	onGroup := func(op acl.Operation) acl.Entry { return allow(op, acl.Group, "g") }
 	transact, describeCluster := allow(acl.Write, acl.TransactionalID, "t"), allow(acl.Describe, acl.Cluster, acl.ClusterName)
 	commits, deletions := []offsets.PartitionCommit{{ID: rides}}, []offsets.PartitionCommit{{ID: rides, Offset: -1}}
-	allTopics, allGroups := allow(acl.Describe, acl.Topic, "*"), allow(acl.Describe, acl.Group, "*")
 	return []aclRule{
 		rule("Metadata SyncMetadata Ping ListGroups ListTransactions AwaitProduce", nil),
 		rule("CreateTopic", &partition.CreateTopicRequest{Config: samsa.TopicConfig{Name: topics.Offsets}}),
@@ -85,8 +85,8 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 		rule("PartitionInfo", &partition.InfoRequest{ID: rides, Producers: 1}, onRides(acl.Read)),
 		rule("DeleteBefore DeleteTopic", nil, onRides(acl.Delete)),
 		rule("DeleteTopic", &partition.DeleteTopicRequest{Name: "fares", Topic: rides.Topic}, onRides(acl.Delete)),
-		rule("CreateTopic CreateTopicWithKeyHash CreateTopicExtended CreateTopicComplete", nil, allow(acl.Create, acl.Topic, "new")),
-		rule("AlterTopic AlterTopicExtended AlterTopicComplete ReplaceTopicConfig", nil, onRides(acl.AlterConfigs)),
+		rule("CreateTopic CreateTopicWithKeyHash CreateTopicExtended CreateTopicPlain", nil, allow(acl.Create, acl.Topic, "new")),
+		rule("AlterTopic AlterTopicExtended AlterTopicPlain ReplaceTopicConfig", nil, onRides(acl.AlterConfigs)),
 		rule("AddPartitions", nil, onRides(acl.Alter)),
 
 		rule("GroupHeartbeat ClassicGroup", nil, onGroup(acl.Read)),
@@ -112,8 +112,8 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 		rule("ListTransactions", &txn.ListRequest{Name: "t"}, allow(acl.Describe, acl.TransactionalID, "t")),
 
 		rule("BrokerStatus DescribeACLs", nil, describeCluster),
-		rule("HoldCommits", &txn.HoldRequest{}, describeCluster, allTopics, allGroups),
-		rule("HoldCommits", nil, allow(acl.Alter, acl.Cluster, acl.ClusterName), allTopics, allGroups),
+		rule("HoldCommits", &txn.HoldRequest{}, describeCluster),
+		rule("HoldCommits", nil, allow(acl.Alter, acl.Cluster, acl.ClusterName)),
 		rule("Resize", &partition.ResizeRequest{Drain: 2, ValidateOnly: true}, describeCluster),
 		rule("Reassign TransferLeader ElectUnclean ChangeVoters RemoveBroker FinalizeUpgrade Resize ChangeACLs AbortTransaction "+
 			"ReportBackup Repair RestoreTopic Load CommitRestored FinishRestore", nil, allow(acl.Alter, acl.Cluster, acl.ClusterName)),
@@ -181,10 +181,10 @@ func TestMetadataHasNoTraceOfAHiddenTopic(t *testing.T) {
 		require.NoError(t, b.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "wages", Partitions: 2, Compact: true}))
 		wages, _ := unexported.Router(b.Client()).View.Topic("wages")
 		b.enforce(t)
-		resp, _, err := b.call(t, "", protocol.Metadata.RequestFrame(partition.MetadataRequest{After: -1}))
+		resp, _, err := b.call(t, "", protocol.MetadataPoll.RequestFrame(delta.NewView().Poll(0)))
 		require.NoError(t, err)
 		require.NotContains(t, string(resp.Head), "wages")
-		require.NotContains(t, string(resp.Head)+string(resp.Data[0]), string(wages.ID[:]))
+		require.NotContains(t, string(resp.Head), string(wages.ID[:]))
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
@@ -47,7 +48,7 @@ func TestBrokerThatHasNotCaughtUpRedirectsClients(t *testing.T) {
 		requireResponse(protocol.FetchOffsets.RequestFrame(offsets.FetchRequest{Group: "g"}), &offsets.FetchResponse{Code: partition.NotCoordinator})
 		requireResponse(protocol.DeleteTopic.RequestFrame(partition.DeleteTopicRequest{Name: "rides"}), &partition.ChangeResponse{Code: partition.NotController})
 
-		resp, _, err := b.call(t, "", protocol.Metadata.RequestFrame(partition.MetadataRequest{After: -1}))
+		resp, _, err := b.call(t, "", protocol.MetadataPoll.RequestFrame(delta.NewView().Poll(0)))
 		require.NoError(t, err)
 		require.True(t, bytes.Contains(resp.Head, []byte("rides")))
 	})

@@ -1,26 +1,19 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 )
 
 // authorizeHoldCommits lets a client that may list groups observe commits. Only an operator may delay them.
-//
-// A backup of release 0.3.0 would take a hidden topic or group for deleted. A denial makes its point partial.
 func authorizeHoldCommits(_ context.Context, a *authorizer, req txn.HoldRequest) authorizationDecision[txn.HoldResponse] {
 	op := opDescribe
 	if req.Hold {
 		op = opManageCluster
 	}
 	code, _ := a.checkPermission(op, "", "")
-	if err := cmp.Or(a.acls.CheckAll(a.caller, acl.Describe, acl.Topic), a.acls.CheckAll(a.caller, acl.Describe, acl.Group)); err != nil && code == partition.OK {
-		code, a.denial = partition.Denied, []byte(err.Error())
-	}
 	return allowOrReject(code, txn.HoldResponse{Code: code})
 }
 

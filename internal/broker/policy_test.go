@@ -17,6 +17,7 @@ import (
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/multiproduce"
@@ -172,9 +173,9 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		session.Partitions = append(session.Partitions, partition.SessionAnswer{ID: reads[i].ID, ReadAnswer: result})
 	}
 	return []authorizationCase{
-		{"Metadata", 32, &partition.MetadataRequest{}, nil, nil, 0},
-		{"CreateTopic", 33, create, on("new", "", samsa.OpCreate), createDenied, 0},
-		{"CreateTopic of the offsets topic", 33, &partition.CreateTopicRequest{Config: samsa.TopicConfig{Name: control.OffsetsTopic}}, nil, nil, 0},
+		{"Metadata", 32, &delta.Poll{Release: upgrade.Release}, nil, nil, 0},
+		{"CreateTopic", 60, create, on("new", "", samsa.OpCreate), createDenied, 0},
+		{"CreateTopic of the offsets topic", 60, &partition.CreateTopicRequest{Config: samsa.TopicConfig{Name: control.OffsetsTopic}}, nil, nil, 0},
 		{"Produce", 34, &partition.ProduceRequest{ID: rides}, on("rides", "", samsa.OpWrite), &partition.ProduceResponse{Code: denied}, 0},
 		{
 			"ProduceIf", 65, &partition.ProduceIfRequest{ProduceRequest: partition.ProduceRequest{ID: rides}}, on("rides", "", samsa.OpWrite),
@@ -202,7 +203,7 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"DeleteTopic by ID ignores the name", 43, &partition.DeleteTopicRequest{Name: "fares", Topic: rides.Topic}, on("rides", "", samsa.OpDelete), changeDenied, 0},
 		{"DeleteTopic of an unknown ID", 43, &partition.DeleteTopicRequest{Topic: unknown.Topic}, nil, nil, 0},
 		{"AddPartitions", 44, &partition.AddPartitionsRequest{Topic: rides.Topic, Total: 2}, on("rides", "", samsa.OpAlter), changeDenied, 0},
-		{"AlterTopic", 45, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
+		{"AlterTopic", 61, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
 		{"Reassign", 46, &partition.ReassignRequest{ID: rides}, on("rides", "", samsa.OpOperate), changeDenied, 0},
 		{"TransferLeader", 47, &partition.TransferRequest{ID: rides}, on("rides", "", samsa.OpOperate), changeDenied, 0},
 		{"ElectUnclean", 48, &partition.ElectRequest{ID: rides}, on("rides", "", samsa.OpOperate), changeDenied, 0},
@@ -219,8 +220,8 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"RemoveBroker", 55, &partition.RemoveBrokerRequest{Broker: 2}, on("", "", samsa.OpOperate), changeDenied, 0},
 		{"FinalizeUpgrade", 85, &upgrade.FinalizeRequest{}, on("", "", samsa.OpOperate), changeDenied, 0},
 		{"CreateTopicExtended", 56, create, on("new", "", samsa.OpCreate), createDenied, 0},
-		{"CreateTopicComplete", 60, create, on("new", "", samsa.OpCreate), createDenied, 0},
-		{"AlterTopicComplete", 61, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
+		{"CreateTopicPlain", 33, create, on("new", "", samsa.OpCreate), createDenied, 0},
+		{"AlterTopicPlain", 45, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
 		{"ReplaceTopicConfig", 62, &partition.ReplaceTopicConfigRequest{Change: partition.ChangeTopic{Topic: rides.Topic}}, on("rides", "", samsa.OpAlter), changeDenied, 0},
 		{"AlterTopicExtended", 57, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
 		{"BrokerStatus", 58, &protocol.BrokerStatusRequest{}, on("", "", samsa.OpDescribe), &protocol.BrokerStatusResponse{Code: denied}, 0},

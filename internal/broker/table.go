@@ -17,7 +17,7 @@ func (s *Server) allRoutes() []requestRoute {
 	produce := newRouteWithData(protocol.Produce, authorizeProduce, s.handleProduce)
 	return []requestRoute{
 		// A client cannot find any broker without these three, so they need no permission.
-		metadataRoute{node, newRoute(protocol.Metadata, s.authorizeMetadata, node.HandleMetadata).withResponseFilter(filterMetadata)},
+		metadataRoute{node, newRoute(protocol.Metadata, s.authorizeMetadata, nil)},
 		newRoute(protocol.SyncMetadata, allowAnyone, s.handleMetadataSync).withResponseFilter(s.filterMetadataSync),
 		newRoute(protocol.Ping, allowAnyone, s.handlePing),
 
@@ -50,12 +50,12 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.FindOtherReaders, authorizeOtherReaders, newReaderSearch(groups).handle).withResponseFilter(filterOtherReaders).withSecondCheck(),
 
 		newRoute(protocol.CreateTopic, authorizeCreateTopic, s.handleCreateTopic),
+		newRoute(protocol.CreateTopicPlain, authorizeCreateTopic, s.handleCreateTopic),
 		newRoute(protocol.CreateTopicWithKeyHash, authorizeCreateTopic, s.handleCreateTopic),
 		newRoute(protocol.CreateTopicExtended, authorizeCreateTopic, s.handleCreateTopic),
-		newRoute(protocol.CreateTopicComplete, authorizeCreateTopic, s.handleCreateTopic),
 		newControllerRoute(s, protocol.AlterTopic, authorizeAlterTopic),
+		newControllerRoute(s, protocol.AlterTopicPlain, authorizeAlterTopic),
 		newControllerRoute(s, protocol.AlterTopicExtended, authorizeAlterTopic),
-		newControllerRoute(s, protocol.AlterTopicComplete, authorizeAlterTopic),
 		newControllerRoute(s, protocol.ReplaceTopicConfig, authorizeReplaceTopicConfig),
 		newControllerRoute(s, protocol.AddPartitions, authorizeAddPartitions),
 		newControllerRoute(s, protocol.DeleteTopic, authorizeDeleteTopic),

@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/fetchbudget"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
@@ -70,14 +71,21 @@ func TestRevocationReachesAWaitingMetadataPoll(t *testing.T) {
 		b.createTopic(t, "wages")
 		b.enforce(t, allow(acl.Read, acl.Topic, "wages"))
 		synctest.Wait()
-		view := unexported.Router(b.Client()).View
-		seen, _ := view.Changed()
-		done := b.start(t.Context(), t, protocol.Metadata.RequestFrame(partition.MetadataRequest{After: seen, Controller: view.Controller(), Cluster: view.Cluster(), MaxWaitMs: 900}))
-		b.enforce(t)
-		image, err := protocol.Metadata.DecodeResponse((<-done).Head)
+		first, _, err := b.call(t, "", protocol.MetadataPoll.RequestFrame(delta.NewView().Poll(0)))
 		require.NoError(t, err)
-		require.NotEmpty(t, image.Brokers)
-		require.Empty(t, image.Topics)
+		known, err := protocol.MetadataPoll.DecodeResponse(first.Head)
+		require.NoError(t, err)
+		view, err := delta.NewView().Apply(known)
+		require.NoError(t, err)
+		done := b.start(t.Context(), t, protocol.MetadataPoll.RequestFrame(view.Poll(900)))
+		b.enforce(t)
+		update, err := protocol.MetadataPoll.DecodeResponse((<-done).Head)
+		require.NoError(t, err)
+		view, err = view.Apply(update)
+		require.NoError(t, err)
+		require.NotEmpty(t, view.Head.Brokers)
+		_, visible := view.Topic("wages")
+		require.False(t, visible)
 	})
 }
 

@@ -57,7 +57,7 @@ func (r *Router) ReportBackupAndListDamage(ctx context.Context, report protocol.
 			return nil, fmt.Errorf("broker %d: %w", live[i].ID, err)
 		}
 	}
-	return nil, fmt.Errorf("%w: the brokers run an older release, or are not Samsa brokers", partition.Unsupported)
+	return nil, fmt.Errorf("%w: the brokers are not Samsa brokers", partition.Unsupported)
 }
 
 func truncateReport(r protocol.BackupReport) protocol.BackupReport {

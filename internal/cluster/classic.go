@@ -9,8 +9,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// ClassicGroup sends one request of Kafka's classic group protocol to the group's coordinator. If
-// that runs an earlier release, the error matches [transport.ErrUnknownKind].
+// ClassicGroup sends one request of Kafka's classic group protocol to the group's coordinator.
 func (r *Router) ClassicGroup(ctx context.Context, req classic.Request) (classic.Response, error) {
 	return invokeCoordinator(ctx, r, protocol.ClassicGroup, req.Group, req)
 }

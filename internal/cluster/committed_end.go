@@ -20,7 +20,7 @@ const committedEndBackoff = 100 * time.Millisecond
 // info.HighWatermark. The result omits the transactions without a verdict, unless committed records
 // lie behind them, and CommittedEnd then waits for their end.
 //
-// After any failure, and with a leader of an earlier release, it returns the high watermark.
+// After any failure, and on Apache Kafka, it returns the high watermark.
 func (r *Router) CommittedEnd(ctx context.Context, id partition.ID, info partition.InfoResponse) log.Offset {
 	if info.Stable() >= info.HighWatermark {
 		return info.HighWatermark

@@ -1,17 +1,13 @@
 package cluster
 
 import (
-	"context"
 	"log/slog"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport"
 )
 
 // A topic may be deleted before its creator has seen it in the metadata. The creator must not wait
@@ -54,25 +50,5 @@ func TestRequestToLeaderFailsForDeletedTopic(t *testing.T) {
 		_, err = v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 6}, nil)
 		require.NoError(t, err)
 		require.ErrorIs(t, <-waited, partition.UnknownTopic)
-	})
-}
-
-// An older controller would ignore KeyHash and create the topic with the default hash. So the
-// request has a kind that such a controller rejects, and the error explains why CreateTopic waited.
-func TestCreateTopicWithKeyHashIsRejectedByOldController(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		v := newRemoteMetadataView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
-		r := New(v, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
-			require.Equal(t, protocol.CreateTopicWithKeyHash.Kind, f.Kind)
-			return transport.Frame{}, transport.ErrUnknownKind
-		}, v.logger)
-		defer r.Close()
-		_, err := v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Controller: 1, Brokers: []partition.Broker{{ID: 1, Addr: "a"}}}, nil)
-		require.NoError(t, err)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		err = r.CreateTopic(ctx, partition.TopicConfig{Name: "rides", KeyHash: partition.Murmur2})
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.ErrorContains(t, err, "earlier release, which does not know KeyHash; upgrade all brokers")
 	})
 }

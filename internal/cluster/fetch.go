@@ -12,7 +12,7 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Read implements [consume.Cluster]. If the broker runs an older release without fetch sessions,
+// Read implements [consume.Cluster]. The adapter for Apache Kafka has no fetch sessions. There,
 // Read falls back to a plain fetch, whose response opens no session.
 func (r *Router) Read(ctx context.Context, from partition.BrokerID, req partition.SessionRequest) (partition.SessionResponse, [][]byte, error) {
 	if req.Session == 0 && req.Epoch == partition.NoSession {

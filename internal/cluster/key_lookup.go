@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
@@ -36,7 +37,14 @@ type KeyResult struct {
 }
 
 // HasKeyIndex reports whether the cluster serves [Router.LookUpKeys], according to the client's metadata.
-func (r *Router) HasKeyIndex() bool { return r.MetadataLevel() >= partition.LevelOfKeyIndex }
+// Apache Kafka does not, and reports level 1.
+func (r *Router) HasKeyIndex() bool {
+	level := r.MetadataLevel()
+	if hidden := testhook.KeyIndexHidden.Load(); hidden != nil && (*hidden)(r.View.Cluster(), level) {
+		return false
+	}
+	return level >= partition.LevelOfKeyIndex
+}
 
 // LookUpKeys reads a compacted partition by key. It waits for a leader, for the transactions below q.MinOffset and for
 // the leader's index. If the log ends below q.MinOffset, the error matches [partition.OutOfRange]. If the leader

@@ -153,8 +153,8 @@ func (r *Router) FindTime(ctx context.Context, from partition.BrokerID, req part
 	return invoke(ctx, r, protocol.FindTime, from, req, r.sameLeader(req.ID, from))
 }
 
-// FindMaxTime asks a partition's leader for the record with the greatest timestamp. If the leader
-// runs an earlier release, the code is Unsupported.
+// FindMaxTime asks a partition's leader for the record with the greatest timestamp. On Apache
+// Kafka, the code is Unsupported.
 func (r *Router) FindMaxTime(ctx context.Context, from partition.BrokerID, req partition.FindMaxTimeRequest) (partition.FindTimeResponse, error) {
 	resp, err := invoke(ctx, r, protocol.FindMaxTime, from, req, r.sameLeader(req.ID, from))
 	if errors.Is(err, transport.ErrUnknownKind) {

@@ -46,6 +46,10 @@ func Dial(ctx context.Context, addrs []string, l transport.Node, logger *slog.Lo
 		stamp := identity.Stamp{Cluster: v.Cluster(), To: to.ID, ToAddr: identity.DigestOf(to.Addr)}
 		return v.caller.Call(ctx, l, to.Addr, &stamp, f)
 	}, logger)
+	if len(v.Brokers()) > 0 && v.snapshot.Load().Version == (delta.Version{}) && !r.IsKafka() { // they would skip settings without a word
+		r.Close()
+		return nil, responseError(partition.Unsupported, "the brokers are more than one release behind this client; upgrade them first")
+	}
 	r.Link, r.Silence = idle.ConditionOf(l), idle.SilenceLimitOf(l)
 	r.goroutines.Go(func() { v.runPollLoop(r.ctx) })
 	return r, nil
@@ -255,9 +259,6 @@ func (s *metadataSnapshot) viewAfter(response transport.Frame) (*delta.View, err
 	update, err := protocol.MetadataPoll.DecodeResponse(response.Head)
 	if err != nil {
 		return nil, err
-	}
-	if len(response.Data) > 0 {
-		update.Hidden = delta.DecodeHiddenTopics(response.Data)
 	}
 	for i, b := range update.Image.Brokers {
 		if b.Addr == identity.WithheldAddr {

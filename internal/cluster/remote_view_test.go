@@ -227,3 +227,29 @@ func TestDialRetriesWhileOneAddressIsWellFormed(t *testing.T) {
 	}
 	require.False(t, isRetriableDialError(errors.Join(transport.ErrRefused, &net.AddrError{})))
 }
+
+// Brokers of 0.7.0 and earlier send plain images, and would skip a topic's newer settings without an error.
+func TestDialAcceptsAPlainImageOnlyFromKafka(t *testing.T) {
+	for topic, want := range map[partition.UUID]error{{1}: partition.Unsupported, KafkaOffsetsTopicID: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			image := partition.Image{Cluster: partition.UUID{1}, Offset: 5, Controller: 1, Brokers: []partition.Broker{{ID: 1, Addr: "a"}}}
+			config := partition.TopicConfig{Name: "t"}.WithDefaults(1, false)
+			image.Topics = []partition.Topic{{ID: topic, Config: config, Partitions: []*partition.State{{Replicas: []partition.BrokerID{1}}}}}
+			net := transport.NewNetwork()
+			server, err := net.Join("a", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
+				return protocol.Metadata.ResponseFrame(image, nil), nil
+			})
+			require.NoError(t, err)
+			defer server.Close()
+			client, err := net.Join("", nil)
+			require.NoError(t, err)
+			defer client.Close()
+
+			r, err := Dial(t.Context(), []string{"a"}, client, slog.New(slog.DiscardHandler))
+			require.ErrorIs(t, err, want)
+			if err == nil {
+				r.Close()
+			}
+		})
+	}
+}

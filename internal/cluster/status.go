@@ -19,7 +19,7 @@ func (r *Router) BrokerStatus(ctx context.Context, id partition.BrokerID) (proto
 	resp, err := invoke(ctx, r, protocol.BrokerStatus, id, protocol.BrokerStatusRequest{}, func() bool { return true })
 	switch {
 	case errors.Is(err, transport.ErrUnknownKind):
-		return resp, fmt.Errorf("%w: the broker runs an older release, or is not a Samsa broker", partition.Unsupported)
+		return resp, fmt.Errorf("%w: the broker is not a Samsa broker", partition.Unsupported)
 	case err != nil:
 		return resp, r.Explain(ctx, err, Dependencies{Broker: id})
 	}

@@ -23,14 +23,7 @@ func (r *Router) AlterTopic(ctx context.Context, cfg partition.TopicConfig) erro
 	if err := r.CheckKeyHistoryChange(ctx, found, cfg); err != nil {
 		return WrapError(op, err)
 	}
-	method := protocol.AlterTopic
-	switch cfg.Level() {
-	case partition.LevelOfCleanupSettings:
-		method = protocol.AlterTopicExtended
-	case partition.LevelOfKafkaConfigs, partition.LevelOfKeyHistory:
-		method = protocol.AlterTopicComplete
-	}
-	_, err = SendAdminRequest(ctx, r, op, method, func(seen log.Offset) partition.AlterTopicRequest {
+	_, err = SendAdminRequest(ctx, r, op, protocol.AlterTopic, func(seen log.Offset) partition.AlterTopicRequest {
 		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}
 	})
 	if err == nil {

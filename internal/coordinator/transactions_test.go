@@ -235,7 +235,6 @@ func TestLocalJoinSharesABatchWithItsParticipant(t *testing.T) {
 func TestLocalGroupGetsItsMarkerInTheBatchOfTheVerdict(t *testing.T) {
 	for _, local := range []bool{true, false} {
 		f := newFixture(t)
-		f.cfg.MetadataLevel = func() int32 { return partition.LevelOfDeferredJoins }
 		f.cfg.MarkLocally = func(group string, m log.Marker) bool {
 			if local {
 				f.sequencer.Append([]log.Record{{Key: []byte(group)}})

@@ -8,10 +8,11 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire"
 )
 
 // HiddenTopics is the set of topics that a metadata response omits, because the client may not
-// describe them. It is nil unless ACLs are enforced. Beside a plain image, it travels in Frame.Data.
+// describe them. It is nil unless ACLs are enforced.
 //
 // It holds digests of the IDs. So a client can tell that a topic which it knew has not been deleted, but
 // learns no ID that it could use in a request.
@@ -42,22 +43,24 @@ func (h HiddenTopics) ContainsPrefix(prefix uint32) bool {
 	return false
 }
 
-// Encode returns the Frame.Data that carries h.
-func (h HiddenTopics) Encode() [][]byte {
-	var b []byte
-	for _, digest := range slices.SortedFunc(maps.Keys(h), compareDigests) {
-		b = append(b, digest[:]...)
+func (h HiddenTopics) encode(w *wire.Writer) {
+	w.Bool(h != nil)
+	if h == nil {
+		return
 	}
-	return [][]byte{b}
+	var digests []byte
+	for _, digest := range slices.SortedFunc(maps.Keys(h), compareDigests) {
+		digests = append(digests, digest[:]...)
+	}
+	w.Blob(digests)
 }
 
-// DecodeHiddenTopics is the inverse of Encode.
-func DecodeHiddenTopics(data [][]byte) HiddenTopics {
-	if len(data) == 0 {
+func decodeHiddenTopics(r *wire.Reader) HiddenTopics {
+	if !r.Bool() {
 		return nil
 	}
 	h := make(HiddenTopics)
-	for b := range slices.Chunk(data[0], len(topicDigest{})) {
+	for b := range slices.Chunk(r.Blob(r.Left()), len(topicDigest{})) {
 		var digest topicDigest
 		copy(digest[:], b)
 		h[digest] = true

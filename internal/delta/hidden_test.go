@@ -6,14 +6,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire"
 )
 
 func FuzzHiddenTopics(f *testing.F) {
 	f.Add([]byte("one digest and a part of another"[:20]))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		hidden := DecodeHiddenTopics([][]byte{b})
+		var in, out wire.Writer
+		in.Bool(true)
+		in.Blob(b)
+		hidden := decodeHiddenTopics(wire.NewReader(in.Bytes()))
 		hidden.Add(partition.UUID{1})
 		require.True(t, hidden.Contains(partition.UUID{1}))
-		require.Equal(t, hidden, DecodeHiddenTopics(hidden.Encode()))
+		hidden.encode(&out)
+		require.Equal(t, hidden, decodeHiddenTopics(wire.NewReader(out.Bytes())))
 	})
 }

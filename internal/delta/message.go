@@ -3,14 +3,14 @@ package delta
 import (
 	"bytes"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A Version identifies the content of a view, together with its cluster and offset. Only brokers
-// interpret it. It is zero for a view from a plain image, which is all that release 0.7.0, earlier
-// ones and a Kafka cluster provide.
+// interpret it. It is zero for a view from a plain image, which is all that Apache Kafka provides.
 type Version struct {
 	// Lineage is a digest of the processes that were registered as brokers at the view's offset. It is
 	// zero unless the responding one was among them. A copy of a cluster keeps the ID and reuses the
@@ -21,11 +21,11 @@ type Version struct {
 	Scope uint64
 }
 
-// A Poll is a metadata request from a client that may accept partial updates.
+// A Poll is a metadata request from a client that accepts partial updates.
 type Poll struct {
 	partition.MetadataRequest
-	AcceptsUpdates bool // false for a client that expects a plain image
-	Version        Version
+	Version Version
+	Release int32 // see upgrade.Release; 0 for a client that expects a plain image, which no broker serves
 }
 
 // An Update is the response to a [Poll]. If Version is zero, it is a plain image.
@@ -49,9 +49,12 @@ type PartitionState struct {
 	State *partition.State
 }
 
-// A poll is a [partition.MetadataRequest], and an update is an empty [partition.Image], each with one
-// more optional field. Its number leaves the lower ones to those types.
-const extensionField = 64
+// A poll is a [partition.MetadataRequest], and an update is an empty [partition.Image], each with more
+// optional fields. Their numbers leave the lower ones to those types.
+const (
+	extensionField = 64
+	releaseField   = 65
+)
 
 const (
 	metadataRequestSize   = 32 // without optional fields
@@ -61,9 +64,8 @@ const (
 // Encode appends m to a message.
 func (m *Poll) Encode(w *wire.Writer) {
 	m.MetadataRequest.Encode(w)
-	if m.AcceptsUpdates {
-		w.Field(extensionField, m.Version.encode)
-	}
+	w.Field(extensionField, m.Version.encode)
+	w.Field(releaseField, func(w *wire.Writer) { w.Int32(m.Release) })
 }
 
 // DecodePoll is the inverse of Encode.
@@ -74,9 +76,11 @@ func DecodePoll(b []byte) (Poll, error) {
 	}
 	m := Poll{MetadataRequest: req}
 	err = wire.NewReader(b[metadataRequestSize:]).Rest(func(field int, r *wire.Reader) {
-		if field == extensionField {
-			m.AcceptsUpdates = true
-			m.Version = decodeVersion(r)
+		switch field {
+		case extensionField:
+			m.Version, m.Release = decodeVersion(r), upgrade.UnnamedRelease
+		case releaseField:
+			m.Release = r.Int32()
 		}
 	})
 	return m, err
@@ -91,7 +95,7 @@ func decodeVersion(r *wire.Reader) Version {
 	return Version{Lineage: uint64(r.Int64()), Scope: uint64(r.Int64())}
 }
 
-// Encode appends m to a message. It omits the hidden topics of a plain image.
+// Encode appends m to a message.
 func (m *Update) Encode(w *wire.Writer) {
 	if m.Version == (Version{}) {
 		m.Image.Encode(w)
@@ -101,7 +105,7 @@ func (m *Update) Encode(w *wire.Writer) {
 	w.Field(extensionField, func(w *wire.Writer) {
 		m.Version.encode(w)
 		w.Blob(encodeImage(&m.Image))
-		m.Hidden.encodeInline(w)
+		m.Hidden.encode(w)
 		w.Bool(m.Partial)
 		w.Int64(int64(m.After))
 		w.Count(len(m.States))
@@ -113,7 +117,7 @@ func (m *Update) Encode(w *wire.Writer) {
 		for _, id := range m.Deleted {
 			w.ID(id)
 		}
-		m.DeletedHidden.encodeInline(w)
+		m.DeletedHidden.encode(w)
 	})
 }
 
@@ -138,14 +142,14 @@ func DecodeUpdate(b []byte) (m Update, err error) {
 func (m *Update) decodeExtension(r *wire.Reader) (image []byte) {
 	m.Version = decodeVersion(r)
 	image = r.Blob(r.Left())
-	m.Hidden = decodeInlineHiddenTopics(r)
+	m.Hidden = decodeHiddenTopics(r)
 	m.Partial = r.Bool()
 	m.After = log.Offset(r.Int64())
 	m.States = wire.List(r, r.Left(), minPartitionStateSize, func() PartitionState {
 		return PartitionState{partition.DecodeID(r), new(partition.DecodeState(r))}
 	})
 	m.Deleted = wire.List(r, r.Left(), len(partition.UUID{}), func() partition.UUID { return r.ID() })
-	m.DeletedHidden = decodeInlineHiddenTopics(r)
+	m.DeletedHidden = decodeHiddenTopics(r)
 	return image
 }
 
@@ -153,18 +157,4 @@ func encodeImage(image *partition.Image) []byte {
 	var w wire.Writer
 	image.Encode(&w)
 	return w.Bytes()
-}
-
-func (h HiddenTopics) encodeInline(w *wire.Writer) {
-	w.Bool(h != nil)
-	if h != nil {
-		w.Blob(h.Encode()[0])
-	}
-}
-
-func decodeInlineHiddenTopics(r *wire.Reader) HiddenTopics {
-	if !r.Bool() {
-		return nil
-	}
-	return DecodeHiddenTopics([][]byte{r.Blob(r.Left())})
 }

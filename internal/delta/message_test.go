@@ -5,13 +5,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire"
 	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
 func samplePoll() Poll {
 	req := partition.MetadataRequest{After: 5, Controller: 1, MaxWaitMs: 900, Cluster: partition.UUID{9}}
-	return Poll{MetadataRequest: req, AcceptsUpdates: true, Version: Version{Lineage: 6, Scope: 7}}
+	return Poll{MetadataRequest: req, Version: Version{Lineage: 6, Scope: 7}, Release: 10}
 }
 
 func sampleTopic(id byte, name string) partition.Topic {
@@ -61,7 +63,14 @@ func TestMessagesStayCompatible(t *testing.T) {
 	}
 }
 
-func TestPlainMessagesAreThoseOfEarlierReleases(t *testing.T) {
+func TestPollWithoutAReleaseIsOfTheUnnamedOne(t *testing.T) {
+	var w wire.Writer
+	new(partition.MetadataRequest).Encode(&w)
+	w.Field(extensionField, new(Version).encode)
+	require.EqualValues(t, upgrade.UnnamedRelease, must(DecodePoll(w.Bytes())).Release)
+}
+
+func TestPlainMessagesOfTheKafkaAdapterAreCompatible(t *testing.T) {
 	poll := samplePoll()
 	require.Equal(t, poll.MetadataRequest, must(partition.DecodeMetadataRequest(encoded(&poll))))
 	require.Equal(t, Poll{MetadataRequest: poll.MetadataRequest}, must(DecodePoll(encoded(&poll.MetadataRequest))))

@@ -51,7 +51,6 @@ type modelBroker struct {
 	table        *partition.Table
 	changeLog    *ChangeLog
 	requiresACLs bool
-	isEarlier    bool // it runs a release that sends only plain images
 }
 
 type modelClient struct {
@@ -89,7 +88,6 @@ func (m *model) start(b *modelBroker, snapshot []byte) {
 	incarnation := randomID(m.rng)
 	b.changeLog = NewChangeLog(incarnation, pick(m.rng, []int{4, 40, DefaultLimit, DefaultLimit}))
 	b.requiresACLs = m.rng.IntN(3) == 0
-	b.isEarlier = m.rng.IntN(10) == 0
 	b.restore(snapshot)
 	b.log.register(b.id, incarnation)
 }
@@ -138,7 +136,6 @@ func (m *model) step() {
 // An exchange is a response, with the metadata and the viewer that the broker has read last.
 type exchange struct {
 	response []byte
-	hidden   HiddenTopics // beside a plain image
 	complete partition.Image
 	viewer   Viewer
 }
@@ -167,12 +164,6 @@ func (m *model) serve(b *modelBroker, request []byte, caller acl.Caller) (x exch
 		}
 		return x.viewer
 	}
-	if b.isEarlier {
-		image, _ := source(must(partition.DecodeMetadataRequest(request)), 0)
-		image, x.hidden = currentViewer().Filter(image)
-		x.response = encodeImage(&image)
-		return x
-	}
 	x.response = encoded(new(Respond(must(DecodePoll(request)), source, currentViewer)))
 	return x
 }
@@ -194,9 +185,6 @@ func (m *model) poll(c *modelClient, b *modelBroker) {
 		return // the response is lost
 	}
 	update := must(DecodeUpdate(x.response))
-	if b.isEarlier {
-		update.Hidden = x.hidden
-	}
 	previous := c.view
 	before := contentOf(previous)
 	next, err := previous.Apply(update)
@@ -218,7 +206,7 @@ func (m *model) poll(c *modelClient, b *modelBroker) {
 	switch {
 	case isSameCluster && x.complete.Offset < previous.Head.Offset:
 		require.Same(m.t, previous, c.view, "violates EQUAL: older metadata has replaced the view")
-	case isSameOffset && c.view == previous && (b.isEarlier || (c.log != b.log && lineageIsUnknown)):
+	case isSameOffset && c.view == previous && c.log != b.log && lineageIsUnknown:
 		// The broker cannot tell that the view differs, until the next entry.
 	default:
 		c.log = b.log
@@ -248,7 +236,8 @@ func contentOf(v *View) content {
 // requireEqual compares a view with the response that a new client would have got, and its lookups
 // with those of a table.
 func (m *model) requireEqual(v *View, x exchange) {
-	want, hidden := x.viewer.Filter(x.complete)
+	filtered := x.viewer.filter(x.complete, Extent{kind: complete})
+	want, hidden := filtered.Image, filtered.Hidden
 	if got := contentOf(v); !bytes.Equal(encodeImage(&want), got.image) {
 		require.Equal(m.t, want, must(partition.DecodeImage(got.image)), "violates EQUAL:")
 	}

@@ -78,13 +78,6 @@ func (v Viewer) hides(topic string) bool {
 	return topic != topics.Offsets && !v.ACLs.Allows(v.Caller, acl.Describe, acl.Resource{Type: acl.Topic, Name: topic})
 }
 
-// Filter returns a complete image without the topics that the viewer may not describe, and the set
-// of those. It does not modify the lists and maps of image.
-func (v Viewer) Filter(image partition.Image) (partition.Image, HiddenTopics) {
-	u := v.filter(image, Extent{kind: complete})
-	return u.Image, u.Hidden
-}
-
 func (v Viewer) filter(image partition.Image, x Extent) Update {
 	u := Update{Image: image, States: x.states}
 	if v.ACLs != nil {

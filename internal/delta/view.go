@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -30,7 +31,7 @@ func (v *View) Poll(maxWaitMs int32) Poll {
 		MaxWaitMs:  maxWaitMs,
 		Cluster:    v.Head.Cluster,
 	}
-	return Poll{MetadataRequest: req, AcceptsUpdates: true, Version: v.Version}
+	return Poll{MetadataRequest: req, Version: v.Version, Release: upgrade.Release}
 }
 
 // Apply returns the view that a response to [View.Poll] describes. That may be older than v, or of
@@ -51,10 +52,8 @@ func (v *View) Apply(u Update) (*View, error) {
 	}
 	next := &View{Head: u.Image, Hidden: u.Hidden, Version: u.Version}
 	next.Head.Topics = nil
-	for i, t := range u.Image.Topics {
-		if !u.Hidden.Contains(t.ID) { // a plain image has some hidden topics, for release 0.3.0
-			next.byName = append(next.byName, &u.Image.Topics[i])
-		}
+	for i := range u.Image.Topics {
+		next.byName = append(next.byName, &u.Image.Topics[i])
 	}
 	next.byID = slices.Clone(next.byName)
 	slices.SortFunc(next.byID, func(a, b *partition.Topic) int { return compareID(a, b.ID) })

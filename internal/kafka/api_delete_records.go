@@ -4,12 +4,13 @@ import (
 	"context"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // DeleteRecords, versions 0 to 2.
@@ -59,5 +60,5 @@ func (l *Listener) deleteRecords(ctx context.Context, topic partition.TopicConfi
 	if err != nil {
 		return -1, errcode.FromSamsaCode(codeOfError(err))
 	}
-	return int64(start), 0 // may be below the offset during an upgrade from 0.2.0, which deletes only whole batches
+	return int64(start), 0
 }

@@ -3,13 +3,14 @@ package kafka
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/kafka/groups"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // OffsetDelete, version 0.
@@ -52,7 +53,7 @@ func (c *conn) handleOffsetDelete(ctx context.Context, req *kmsg.OffsetDeleteReq
 		result, err = c.listener.router.Commit(ctx, deletion)
 		return result.Code, err
 	})
-	if code != partition.OK { // includes GroupNotEmpty from a coordinator of an earlier release
+	if code != partition.OK {
 		resp.ErrorCode, resp.Topics = groupError(code), nil
 		return resp
 	}

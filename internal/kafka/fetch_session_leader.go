@@ -5,9 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -244,7 +245,7 @@ func (s *fetchSession) applyLeaderResult(l *Listener, result leaderFetchResult) 
 		return size, requeued
 	}
 	// The leader's session is gone. If the call succeeded and the session was not lost, the leader
-	// has no capacity for a session or runs an older release.
+	// has no capacity for a session.
 	s.leaderDeclinedSession = s.leaderDeclinedSession || result.err == nil && !result.resp.Lost
 	if result.err != nil && result.session.id != 0 { // the leader still has the session if only its response was dropped
 		l.router.EndSession(result.session.broker, result.session.id)

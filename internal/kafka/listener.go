@@ -142,6 +142,9 @@ func (l *Listener) applyConfig() error {
 		return errors.New("Config.Client is not from Broker.Client or samsa.Dial")
 	}
 	l.router, l.localBrokerID = l.clientInternals.Router, l.clientInternals.Home.Broker
+	if l.router.IsKafka() {
+		return fmt.Errorf("%w: Config.Client is connected to Apache Kafka; let your Kafka clients dial that directly", samsa.ErrUnsupported)
+	}
 	cfg.Logger = cmp.Or(cfg.Logger, l.router.Logger)
 	cfg.guardCallbacks()
 	if cfg.TLS == nil && !cfg.Plain && !isLocalAddr(cfg.Listener.Addr()) {

@@ -1,6 +1,13 @@
 package kafka
 
 import (
+	"archive/zip"
+	"io/fs"
+	"path"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
+
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -73,23 +80,6 @@ func TestShareSessionsKeepToTheirLimitAndEndWithTheirConnection(t *testing.T) {
 	require.Zero(t, sessions.weight+len(sessions.current)+len(sessions.byOwner))
 }
 
-func TestShareGroupsWaitForTheirMetadataLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := openStoredBroker(t, "version-18-stopped.zip")
-		c := newConfigClient(t, client).conn
-		join := func() *kmsg.ShareGroupHeartbeatResponse {
-			return c.handleShareGroupHeartbeat(t.Context(), &kmsg.ShareGroupHeartbeatRequest{GroupID: "mail", MemberID: "a", SubscribedTopicNames: []string{"rides"}}).(*kmsg.ShareGroupHeartbeatResponse)
-		}
-		require.Equal(t, errcode.UnsupportedVersion, join().ErrorCode)
-		require.Contains(t, *join().ErrorMessage, "samsa upgrade finalize")
-		resp, err := c.listener.router.ShareGroup(t.Context(), share.Request{Op: share.SetOffsets, Group: "mail"})
-		require.NoError(t, err)
-		require.Equal(t, partition.Unsupported, resp.Code)
-		require.NoError(t, client.FinalizeUpgrade(t.Context()))
-		require.Zero(t, join().ErrorCode)
-	})
-}
-
 // In partition 0 of "rides", member "a" has released offset 0, accepted 1, rejected 2, and acquired the rest.
 func TestShareGroupOfFormat19Continues(t *testing.T) {
 	for _, archive := range []string{"version-19-stopped.zip", "version-19-killed.zip"} {
@@ -101,4 +91,27 @@ func TestShareGroupOfFormat19Continues(t *testing.T) {
 			require.Equal(t, [][3]int64{{0, 0, 2}, {3, 9, 1}}, acquiredRanges(t, c.handleShareFetch(t.Context(), shareFetchRequest(c.listener, "rides", 0))))
 		})
 	}
+}
+
+// openStoredBroker starts a broker on a directory that an earlier release has written.
+func openStoredBroker(t *testing.T, archive string) *samsa.Client {
+	z, err := zip.OpenReader("../test/scenario/testdata/stored/" + archive)
+	require.NoError(t, err)
+	defer z.Close()
+	disk := log.NewMemFS()
+	for _, file := range z.File {
+		name := path.Join("samsa", file.Name)
+		require.NoError(t, disk.MkdirAll(path.Dir(name)))
+		content, err := fs.ReadFile(z, file.Name)
+		require.NoError(t, err)
+		out, err := disk.Create(name)
+		require.NoError(t, err)
+		_, err = out.WriteAt(content, 0)
+		require.NoError(t, err)
+		require.NoError(t, out.Close())
+	}
+	broker, err := samsa.Open(t.Context(), samsa.Config{FS: disk})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = broker.Close() })
+	return broker.Client()
 }

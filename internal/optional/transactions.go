@@ -6,9 +6,8 @@ import (
 	"github.com/samsalog/samsa/internal/txn"
 )
 
-// MarkerBatching is a group.TransactionPeers that supports the rules of partition.LevelOfDeferredJoins.
+// MarkerBatching is a group.TransactionPeers that delivers the markers of rule T14 of package txn.
 type MarkerBatching interface {
-	MetadataLevel() int32
 	// DeliverMarkers is like DeliverMarker for all participants of markers that end their epoch. For a
 	// commit, it calls readable as soon as all their readers see it.
 	DeliverMarkers(ctx context.Context, m txn.Markers, readable func()) error

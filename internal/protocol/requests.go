@@ -19,13 +19,14 @@ import (
 
 // The first argument of declareMethod is the kind. Kinds are part of the wire format: never change
 // one, and never reuse one for a different message. A broker that does not know a kind fails the
-// call with transport.ErrUnknownKind, which is how a client detects an older release.
+// call with transport.ErrUnknownKind, and so does the adapter for Apache Kafka.
 
 // Requests that any broker serves.
 var (
-	// Metadata returns the cluster's metadata. It can wait for a version newer than the client's.
+	// Metadata returns a plain image, which is all that the adapter for Apache Kafka serves. It can wait for a version
+	// newer than the client's.
 	Metadata = declareMethod(32, "Metadata", partition.DecodeMetadataRequest, partition.DecodeImage)
-	// MetadataPoll is Metadata with the optional fields by which a client gets only the changes.
+	// MetadataPoll is Metadata with the optional fields by which a client gets only the changes. Brokers require them.
 	MetadataPoll = newMethod(Metadata.Descriptor, delta.DecodePoll, delta.DecodeUpdate)
 	// Ping checks that a broker is reachable.
 	Ping = declareMethod(52, "Ping", decodePingRequest, decodePingResponse)
@@ -41,8 +42,7 @@ var (
 var (
 	// Produce appends the one batch in the request's Frame.Data.
 	Produce = declareMethod(34, "Produce", partition.DecodeProduceRequest, partition.DecodeProduceResponse).markCarriesBatches()
-	// ProduceIf is Produce on the condition that the partition ends at an offset. An older broker
-	// would skip an optional field and append the batch anyway, so the request has its own kind.
+	// ProduceIf is Produce on the condition that the partition ends at an offset.
 	ProduceIf = declareMethod(65, "ProduceIf", partition.DecodeProduceIfRequest, partition.DecodeProduceIfResponse).markCarriesBatches()
 	// ProduceMany appends one batch to each of several partitions, which may remain pending.
 	ProduceMany = declareMethod(92, "ProduceMany", multiproduce.DecodeRequest, multiproduce.DecodeResponse).markCarriesBatches()
@@ -99,21 +99,9 @@ var (
 	SyncMetadata = declareMethod(51, "SyncMetadata", decodeSyncRequest, partition.DecodeChangeResponse)
 
 	// CreateTopic creates a topic.
-	CreateTopic = declareMethod(33, "CreateTopic", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
-	// CreateTopicWithKeyHash is CreateTopic for a configuration with a KeyHash. An older controller would
-	// silently skip that field, so the request has a kind that such a controller rejects.
-	CreateTopicWithKeyHash = declareMethod(54, "CreateTopicWithKeyHash", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
-	// CreateTopicExtended is CreateTopic for a configuration with lifecycle settings, such as
-	// SegmentAge. It has its own kind for the same reason as CreateTopicWithKeyHash.
-	CreateTopicExtended = declareMethod(56, "CreateTopicExtended", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
-	// CreateTopicComplete is CreateTopic for a request with timestamp settings or Kafka configs. See CreateTopicExtended.
-	CreateTopicComplete = declareMethod(60, "CreateTopicComplete", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	CreateTopic = declareMethod(60, "CreateTopic", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
 	// AlterTopic changes the configuration of a topic.
-	AlterTopic = declareMethod(45, "AlterTopic", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
-	// AlterTopicExtended is AlterTopic for a configuration with lifecycle settings. See CreateTopicExtended.
-	AlterTopicExtended = declareMethod(57, "AlterTopicExtended", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
-	// AlterTopicComplete is AlterTopic for a configuration with timestamp settings. See CreateTopicExtended.
-	AlterTopicComplete = declareMethod(61, "AlterTopicComplete", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	AlterTopic = declareMethod(61, "AlterTopic", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
 	// ReplaceTopicConfig replaces the whole configuration of a topic, unless it has changed meanwhile.
 	ReplaceTopicConfig = declareMethod(62, "ReplaceTopicConfig", partition.DecodeReplaceTopicConfigRequest, partition.DecodeChangeResponse)
 	// AddPartitions raises the partition count of a topic.
@@ -168,14 +156,23 @@ var (
 	// HoldCommits delays the commit verdicts in one partition of the offsets topic for a backup.
 	HoldCommits = declareMethod(80, "HoldCommits", txn.DecodeHoldRequest, txn.DecodeHoldResponse)
 
-	// EnableTransactions asks the controller to raise the metadata level.
-	EnableTransactions = declareMethod(77, "EnableTransactions", partition.DecodeEnableTransactionsRequest, partition.DecodeChangeResponse)
 	// MarkTransaction delivers a verdict to the leader of a partition or the coordinator of a group.
 	MarkTransaction = declareMethod(78, "MarkTransaction", txn.DecodeMarkRequest, txn.DecodeResponse)
 	// ResolveTransaction asks whether a participant is still to get a marker.
 	ResolveTransaction = declareMethod(79, "ResolveTransaction", txn.DecodeOrphanRequest, txn.DecodeResolveResponse)
 	// CheckVerdict asks whether an open transaction has committed.
 	CheckVerdict = declareMethod(91, "CheckVerdict", txn.DecodeVerdictRequest, txn.DecodeVerdictResponse)
+)
+
+// These kinds are for 0.9.0 only. It chooses among them by the settings of a topic, and sends EnableTransactions
+// below metadata level 8. Their numbers stay reserved afterwards.
+var (
+	CreateTopicPlain       = declareMethod(33, "CreateTopicPlain", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	CreateTopicWithKeyHash = declareMethod(54, "CreateTopicWithKeyHash", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	CreateTopicExtended    = declareMethod(56, "CreateTopicExtended", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	AlterTopicPlain        = declareMethod(45, "AlterTopicPlain", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	AlterTopicExtended     = declareMethod(57, "AlterTopicExtended", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	EnableTransactions     = declareMethod(77, "EnableTransactions", partition.DecodeEnableTransactionsRequest, partition.DecodeChangeResponse)
 )
 
 // Envelope carries a client request that a broker makes for a user whom it has authenticated, as in Kafka's

@@ -60,12 +60,6 @@ type Config struct {
 	// NewProducerID returns a producer ID that has never been used. See [ProducerID].
 	NewProducerID func() int64
 
-	// MetadataLevel returns the cluster's level. Rules T12 and T14 apply from
-	// [partition.LevelOfDeferredJoins] on.
-	//
-	// Nil means a lower level.
-	MetadataLevel func() int32
-
 	// LastEpoch is the epoch after which the producer ID changes. Only tests set it.
 	//
 	// Zero means 32,766.
@@ -224,7 +218,7 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		c.write(recordKindState, 0, c.encode())
 	}
 	if c.out.Markers != nil { // the epoch rises after the verdict
-		c.out.Markers.EndsEpoch = c.writer != c.producer && c.allowsDeferredJoins()
+		c.out.Markers.EndsEpoch = c.writer != c.producer
 	}
 	c.out.Barrier = c.out.Barrier && len(c.out.Records) == 0
 	c.out.Wake = c.nextTick()
@@ -246,10 +240,6 @@ func (c *Coordinator) Completing(now time.Time) bool {
 // Issued reports whether a producer ID is that of the owner, or of the latest transaction.
 func (c *Coordinator) Issued(producerID int64) bool {
 	return !c.Gone() && (c.producer.ID == producerID || c.writer.ID == producerID)
-}
-
-func (c *Coordinator) allowsDeferredJoins() bool {
-	return c.cfg.MetadataLevel != nil && c.cfg.MetadataLevel() >= partition.LevelOfDeferredJoins
 }
 
 func (c *Coordinator) timeout() time.Duration { return time.Duration(c.timeoutMs) * time.Millisecond }

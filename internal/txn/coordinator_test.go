@@ -24,7 +24,6 @@ type driver struct {
 	t         *testing.T
 	name      string
 	now       time.Time
-	level     int32
 	lastID    int64
 	lastToken uint64
 	stored    []log.Record
@@ -42,7 +41,7 @@ func newDriver(t *testing.T, name string) *driver {
 // reload replaces the coordinator with one that has only the stored records.
 func (d *driver) reload() {
 	d.Coordinator = NewCoordinator(d.name, Config{
-		LastEpoch: 3, NewProducerID: func() int64 { d.lastID += 100; return d.lastID }, MetadataLevel: func() int32 { return d.level },
+		LastEpoch: 3, NewProducerID: func() int64 { d.lastID += 100; return d.lastID },
 	})
 	for _, rec := range d.stored {
 		name, ok := NameOfRecord(rec.Key)
@@ -106,7 +105,7 @@ func epoch(n int16) Identity { return Identity{ID: 100, Epoch: n} }
 // opened returns a driver in which alice has opened transaction 1 with epoch 0.
 func opened(t *testing.T) *driver {
 	d := newDriver(t, "t")
-	require.Equal(t, InitResponse{Producer: epoch(0)}, d.init(alice, Identity{}))
+	require.Equal(t, InitResponse{Producer: epoch(0), MayDefer: true}, d.init(alice, Identity{}))
 	require.Equal(t, JoinResponse{Serial: 1}, d.add(epoch(0), left))
 	return d
 }
@@ -122,15 +121,15 @@ func TestInitValidatesItsRequest(t *testing.T) {
 
 func TestInitAbortsAndRaisesTheEpochOnce(t *testing.T) {
 	d := opened(t)
-	require.Equal(t, InitResponse{Producer: epoch(0)}, d.init(alice, Identity{}), "a late duplicate")
+	require.Equal(t, InitResponse{Producer: epoch(0), MayDefer: true}, d.init(alice, Identity{}), "a late duplicate")
 	require.Nil(t, d.markers)
 
 	require.Nil(t, d.init(bob, Identity{}))
-	require.Equal(t, &Markers{Marker: log.Marker{ProducerID: 100, Serial: 1}, Participants: []Participant{left}}, d.markers)
-	require.Equal(t, InitResponse{Producer: epoch(1)}, d.mark())
+	require.Equal(t, &Markers{Marker: log.Marker{ProducerID: 100, Serial: 1}, Participants: []Participant{left}, EndsEpoch: true}, d.markers)
+	require.Equal(t, InitResponse{Producer: epoch(1), MayDefer: true}, d.mark())
 	d.reload()
 	d.mark()
-	require.Equal(t, InitResponse{Producer: epoch(1)}, d.init(bob, Identity{}))
+	require.Equal(t, InitResponse{Producer: epoch(1), MayDefer: true}, d.init(bob, Identity{}))
 
 	require.Equal(t, JoinResponse{Code: partition.FencedProducer}, d.add(epoch(0), left))
 	require.Equal(t, InitResponse{Code: partition.FencedProducer}, d.init(alice, epoch(0)))
@@ -140,8 +139,8 @@ func TestInitAbortsAndRaisesTheEpochOnce(t *testing.T) {
 func TestOwnerRecoversWithInit(t *testing.T) {
 	d := opened(t)
 	require.Nil(t, d.init(alice, epoch(0)))
-	require.Equal(t, InitResponse{Producer: epoch(1)}, d.mark())
-	require.Equal(t, InitResponse{Producer: epoch(1)}, d.init(partition.UUID{3}, epoch(0)), "a Kafka client's retry has another token")
+	require.Equal(t, InitResponse{Producer: epoch(1), MayDefer: true}, d.mark())
+	require.Equal(t, InitResponse{Producer: epoch(1), MayDefer: true}, d.init(partition.UUID{3}, epoch(0)), "a Kafka client's retry has another token")
 }
 
 func TestFencedOwnerLearnsOfItsCommit(t *testing.T) {
@@ -150,7 +149,7 @@ func TestFencedOwnerLearnsOfItsCommit(t *testing.T) {
 	d.send(commit)
 	require.Nil(t, d.init(bob, Identity{}), "the commit is finished first")
 	require.True(t, d.markers.Marker.Commit)
-	require.Equal(t, InitResponse{Producer: epoch(2)}, d.mark())
+	require.Equal(t, InitResponse{Producer: epoch(2), MayDefer: true}, d.mark())
 	require.Equal(t, EndResponse{Code: partition.FencedProducer, Verdict: Committed}, d.send(commit))
 
 	d.add(epoch(2), left)
@@ -185,7 +184,7 @@ func TestLateEndDoesNotReachTheNextTransaction(t *testing.T) {
 	d.send(end)
 	d.mark()
 	d.add(epoch(1), left)
-	require.Equal(t, EndResponse{Producer: epoch(1), Verdict: Committed}, d.send(end))
+	require.Equal(t, EndResponse{Producer: epoch(1), Verdict: Committed, MayDefer: true}, d.send(end))
 	require.Equal(t, Open, d.Info(d.now).Phase)
 
 	d.step(Marked{Serial: 1})
@@ -202,7 +201,7 @@ func TestEndWithoutOpenTransaction(t *testing.T) {
 		end.Producer = epoch(0)
 		require.Equal(t, EndResponse{Code: partition.InvalidTransactionState}, d.send(end))
 	}
-	require.Equal(t, EndResponse{Producer: epoch(1), Verdict: Aborted}, d.send(EndRequest{Producer: epoch(0), Bump: true}))
+	require.Equal(t, EndResponse{Producer: epoch(1), Verdict: Aborted, MayDefer: true}, d.send(EndRequest{Producer: epoch(0), Bump: true}))
 	require.Equal(t, JoinResponse{Code: partition.TransactionAborted}, d.add(epoch(0), left), "a Join that the abort has overtaken")
 }
 
@@ -286,8 +285,8 @@ func TestCoordinatorAbortsAndTheOwnerContinues(t *testing.T) {
 			require.False(t, d.markers.Marker.Commit)
 			d.mark()
 			require.Equal(t, Response{}, d.send(AbortRequest{Serial: 1}))
-			require.Equal(t, EndResponse{Code: partition.TransactionAborted, Producer: epoch(1), Verdict: Aborted}, d.send(EndRequest{Producer: epoch(0), Commit: true}))
-			require.Equal(t, InitResponse{Producer: epoch(1)}, d.init(partition.UUID{3}, epoch(0)))
+			require.Equal(t, EndResponse{Code: partition.TransactionAborted, Producer: epoch(1), Verdict: Aborted, MayDefer: true}, d.send(EndRequest{Producer: epoch(0), Commit: true}))
+			require.Equal(t, InitResponse{Producer: epoch(1), MayDefer: true}, d.init(partition.UUID{3}, epoch(0)))
 		})
 	}
 }
@@ -342,8 +341,8 @@ func TestIdleNameExpiresWithAllItsRecords(t *testing.T) {
 		}
 
 		d.reload()
-		require.Equal(t, InitResponse{Producer: Identity{ID: 200}}, d.init(alice, epoch(0)))
-		require.Equal(t, InitResponse{Producer: Identity{ID: 200}}, d.init(partition.UUID{3}, epoch(0)))
+		require.Equal(t, InitResponse{Producer: Identity{ID: 200}, MayDefer: true}, d.init(alice, epoch(0)))
+		require.Equal(t, InitResponse{Producer: Identity{ID: 200}, MayDefer: true}, d.init(partition.UUID{3}, epoch(0)))
 		require.Equal(t, Unknown, d.send(EndRequest{Producer: epoch(0), Commit: true}).(EndResponse).Verdict)
 	}
 }
@@ -355,7 +354,7 @@ func TestCoordinatorThatHasLostRecordsIssuesANewProducerID(t *testing.T) {
 	require.Equal(t, JoinResponse{Code: partition.UnknownTransaction}, d.add(epoch(2), left))
 	require.Equal(t, InitResponse{Code: partition.FencedProducer}, d.init(bob, epoch(2)))
 	require.Nil(t, d.init(alice, epoch(2)))
-	require.Equal(t, InitResponse{Producer: Identity{ID: 200}}, d.mark())
+	require.Equal(t, InitResponse{Producer: Identity{ID: 200}, MayDefer: true}, d.mark())
 	require.Equal(t, Unknown, d.send(EndRequest{Producer: epoch(2), Commit: true}).(EndResponse).Verdict)
 }
 
@@ -364,13 +363,13 @@ func TestProducerIDLastsUntilKafkasLastEpochByDefault(t *testing.T) {
 }
 
 func TestInitAcceptsTheLongestTimeout(t *testing.T) {
-	require.Equal(t, InitResponse{Producer: epoch(0)}, newDriver(t, "t").send(InitRequest{Owner: alice, TimeoutMs: int32(MaxTimeout.Milliseconds())}))
+	require.Equal(t, InitResponse{Producer: epoch(0), MayDefer: true}, newDriver(t, "t").send(InitRequest{Owner: alice, TimeoutMs: int32(MaxTimeout.Milliseconds())}))
 }
 
 func TestInitIssuesANewProducerIDOnRequest(t *testing.T) {
 	d := newDriver(t, "t")
 	d.init(alice, Identity{})
-	require.Equal(t, InitResponse{Producer: Identity{ID: 200}}, d.send(InitRequest{Owner: alice, Previous: epoch(0), NewID: true, TimeoutMs: 1}))
+	require.Equal(t, InitResponse{Producer: Identity{ID: 200}, MayDefer: true}, d.send(InitRequest{Owner: alice, Previous: epoch(0), NewID: true, TimeoutMs: 1}))
 }
 
 func TestRecoveryKeepsTheVerdictOfThePreviousEpoch(t *testing.T) {
@@ -380,7 +379,7 @@ func TestRecoveryKeepsTheVerdictOfThePreviousEpoch(t *testing.T) {
 		d.send(end)
 		d.mark()
 		d.init(alice, epoch(0))
-		require.Equal(t, EndResponse{Producer: epoch(1), Verdict: VerdictOf(commit)}, d.send(end))
+		require.Equal(t, EndResponse{Producer: epoch(1), Verdict: VerdictOf(commit), MayDefer: true}, d.send(end))
 
 		d.init(alice, epoch(1))
 		require.Equal(t, Aborted, d.send(EndRequest{Producer: epoch(1), Commit: true}).(EndResponse).Verdict, "that epoch had no transaction")

@@ -16,7 +16,6 @@ var other = Participant{Partition: partition.ID{Topic: partition.UUID{9}, Partit
 // deferring returns a driver in which alice has epoch 0, and may defer her Joins.
 func deferring(t *testing.T) *driver {
 	d := newDriver(t, "t")
-	d.level = partition.LevelOfDeferredJoins
 	require.Equal(t, InitResponse{Producer: epoch(0), MayDefer: true}, d.init(alice, Identity{}))
 	return d
 }
@@ -97,14 +96,11 @@ func TestCommitThatWaitsBehindAnAbortCountsAsCommitting(t *testing.T) {
 	require.False(t, d.Committing())
 }
 
-func TestMarkersEndTheEpochOnlyWithBumpAndTheLevel(t *testing.T) {
-	for _, level := range []int32{partition.LevelOfDeferredJoins - 1, partition.LevelOfDeferredJoins} {
-		for _, bump := range []bool{false, true} {
-			d := opened(t)
-			d.level = level
-			d.send(EndRequest{Producer: epoch(0), Commit: true, Bump: bump})
-			require.Equal(t, bump && level == partition.LevelOfDeferredJoins, d.markers.EndsEpoch)
-		}
+func TestMarkersEndTheEpochOnlyWithBump(t *testing.T) {
+	for _, bump := range []bool{false, true} {
+		d := opened(t)
+		d.send(EndRequest{Producer: epoch(0), Commit: true, Bump: bump})
+		require.Equal(t, bump, d.markers.EndsEpoch)
 	}
 }
 

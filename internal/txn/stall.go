@@ -40,7 +40,7 @@ func (c *Coordinator) markersStalled() bool {
 // holds up the previous one, its batches would only block the readers of other partitions.
 func (c *Coordinator) mayDefer() bool {
 	expectsMarkers := c.Completing(c.now) && !c.now.Before(c.suspectUntil)
-	return (c.phase != Decided || expectsMarkers) && c.allowsDeferredJoins()
+	return c.phase != Decided || expectsMarkers
 }
 
 // enqueue records a partition of the queued transaction.

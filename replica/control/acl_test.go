@@ -3,39 +3,14 @@ package control
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
 )
 
 func (k *cluster) changeACLs(req acl.ChangeRequest) partition.ChangeResponse {
 	return k.sendRequest(req).(partition.ChangeResponse)
-}
-
-func TestEnforcementNeedsEveryBrokerToSupportIt(t *testing.T) {
-	k := newClusterWithBrokers(t, 2)
-	enforce := acl.ChangeRequest{Change: acl.Change{Enforce: new(true)}}
-	requireRefusal := func(code partition.Code, text string) {
-		t.Helper()
-		resp := k.changeACLs(enforce)
-		require.Equal(t, code, resp.Code)
-		require.Contains(t, resp.Text, text)
-		require.Nil(t, k.table.ACLs())
-	}
-	k.reportLevel(1, partition.NewestLevel)
-	k.reportLevel(2, partition.LevelOfACLs-1)
-	requireRefusal(partition.Unsupported, "broker 2 runs an earlier release")
-	k.killBrokers(2)
-	requireRefusal(partition.Unsupported, "broker 2 runs an earlier release")
-
-	k.stepController(Resign{})
-	k.stepController(Lead{Term: 9})
-	k.reportLevel(1, partition.NewestLevel)
-	requireRefusal(partition.NotAttempted, "broker 2 has not reported its release")
-
-	k.reportLevel(2, partition.NewestLevel)
-	require.Equal(t, partition.OK, k.changeACLs(enforce).Code)
-	require.EqualValues(t, partition.LevelOfACLs, k.table.Level())
 }
 
 func TestControllerChecksChangesOfACLs(t *testing.T) {
@@ -61,7 +36,6 @@ func TestControllerChecksChangesOfACLs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newClusterWithBrokers(t, 1)
-			k.reportLevel(1, partition.NewestLevel)
 			for _, c := range tt.before {
 				require.Equal(t, partition.OK, k.changeACLs(request{Change: c}).Code)
 			}

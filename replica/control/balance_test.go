@@ -6,18 +6,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
 )
 
 const testBalanceDelay = 30 * time.Second
 
 // newBalancingCluster returns three brokers that balance leaders, and a partition with the replicas
 // 1, 2 and 3.
-func newBalancingCluster(t *testing.T, level int32) (*cluster, partition.ID) {
+func newBalancingCluster(t *testing.T) (*cluster, partition.ID) {
 	k := newClusterWithBrokers(t, 3)
 	k.controller.cfg.BalanceDelay = testBalanceDelay
-	k.commitRecords([]partition.Record{partition.SetLevel{Level: level}})
 	id := k.createTopic(partition.TopicConfig{Name: "rides"})
 	require.Equal(t, brokerIDs(1, 2, 3), k.partitionState(id).Replicas)
 	return k, id
@@ -57,7 +57,7 @@ func (k *cluster) mustTransfer(id partition.ID, to partition.BrokerID) {
 }
 
 func TestBalancerReturnsLeadershipAfterDelay(t *testing.T) {
-	k, id := newBalancingCluster(t, partition.NewestLevel)
+	k, id := newBalancingCluster(t)
 	k.restartAndResync(1, id)
 	k.runBalancer(testBalanceDelay - time.Second)
 	require.EqualValues(t, 2, k.partitionState(id).Leader)
@@ -70,7 +70,7 @@ func TestBalancerReturnsLeadershipAfterDelay(t *testing.T) {
 }
 
 func TestBalancerRestartsDelayWhenReplicaLeavesISR(t *testing.T) {
-	k, id := newBalancingCluster(t, partition.NewestLevel)
+	k, id := newBalancingCluster(t)
 	for range 5 {
 		k.restartAndResync(1, id)
 		k.runBalancer(testBalanceDelay - time.Second)
@@ -79,7 +79,7 @@ func TestBalancerRestartsDelayWhenReplicaLeavesISR(t *testing.T) {
 }
 
 func TestBalancerWaitsUntilBrokerIsReachable(t *testing.T) {
-	k, id := newBalancingCluster(t, partition.NewestLevel)
+	k, id := newBalancingCluster(t)
 	k.restartAndResync(1, id)
 	k.runBalancer(time.Hour, 1)
 	require.EqualValues(t, 2, k.partitionState(id).Leader)
@@ -97,7 +97,7 @@ func TestBalancerLeavesLeaderInPlace(t *testing.T) {
 		"confirmed by an operator": func(k *cluster, id partition.ID) { k.mustTransfer(id, 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			k, id := newBalancingCluster(t, partition.NewestLevel)
+			k, id := newBalancingCluster(t)
 			k.restartAndResync(1, id)
 			prepare(k, id)
 			k.stepController(Lead{Term: 1})
@@ -108,7 +108,7 @@ func TestBalancerLeavesLeaderInPlace(t *testing.T) {
 }
 
 func TestTransferOutlastsControllerAndRestart(t *testing.T) {
-	k, id := newBalancingCluster(t, partition.NewestLevel)
+	k, id := newBalancingCluster(t)
 	k.mustTransfer(id, 3)
 	k.stepController(Lead{Term: 1})
 	k.runBalancer(2 * testBalanceDelay)
@@ -123,19 +123,6 @@ func TestTransferOutlastsControllerAndRestart(t *testing.T) {
 	require.Equal(t, partition.NoBroker, k.table.PinnedLeader(id))
 	k.runBalancer(2 * testBalanceDelay)
 	require.EqualValues(t, 1, k.partitionState(id).Leader)
-}
-
-func TestTransferDuringUpgradeIsPinnedOnceLevelRises(t *testing.T) {
-	k, id := newBalancingCluster(t, partition.LevelOfClusterOperations-1)
-	k.mustTransfer(id, 3)
-	k.runBalancer(2 * testBalanceDelay)
-	require.EqualValues(t, partition.LevelOfClusterOperations-1, k.table.Level(), "a transfer must not prevent a rollback")
-	require.Equal(t, partition.NoBroker, k.table.PinnedLeader(id))
-
-	k.commitRecords([]partition.Record{partition.SetLevel{Level: partition.LevelOfClusterOperations}})
-	k.runBalancer(2 * testBalanceDelay)
-	require.EqualValues(t, 3, k.table.PinnedLeader(id))
-	require.EqualValues(t, 3, k.partitionState(id).Leader)
 }
 
 func TestAbsentBrokerGetsItsShareOfPreferredLeaderships(t *testing.T) {

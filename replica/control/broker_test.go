@@ -5,8 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
 )
 
 // Each case starts from three active brokers.
@@ -17,10 +18,10 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 	}{{
 		name: "new broker is fenced, and its epoch is the offset of its registration",
 		run: func(t *testing.T, k *cluster) {
-			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(RegisterRequest{Broker: testBroker(4, 1)}))
+			require.Equal(t, RegisterResponse{Epoch: 8}, k.register(RegisterRequest{Broker: testBroker(4, 1)}))
 			b, _ := k.table.Broker(4)
 			require.True(t, b.Fenced)
-			require.Equal(t, partition.BrokerEpoch(7), b.Epoch)
+			require.Equal(t, partition.BrokerEpoch(8), b.Epoch)
 		},
 	}, {
 		name: "same incarnation again is a retry",
@@ -38,13 +39,13 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 			k.register(RegisterRequest{Broker: testBroker(4, 1)})
 			k.commitProposal()
 			require.Equal(t, k.replies[k.lastRequestID-1], k.replies[k.lastRequestID])
-			require.Equal(t, RegisterResponse{Epoch: 7}, k.replies[k.lastRequestID])
+			require.Equal(t, RegisterResponse{Epoch: 8}, k.replies[k.lastRequestID])
 			require.Empty(t, k.proposedRecords)
 		},
 	}, {
 		name: "registration from the same directory supersedes a live incarnation",
 		run: func(t *testing.T, k *cluster) {
-			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(RegisterRequest{Broker: testBroker(2, 1)}))
+			require.Equal(t, RegisterResponse{Epoch: 8}, k.register(RegisterRequest{Broker: testBroker(2, 1)}))
 		},
 	}, {
 		// An entry holds about 3,000 partitions, so it takes several entries to remove the old
@@ -75,7 +76,7 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 			b.Directory = uuid(999)
 			require.Equal(t, RegisterResponse{Code: partition.DuplicateBroker}, k.register(RegisterRequest{Broker: b}))
 			k.killBrokers(2)
-			require.Equal(t, RegisterResponse{Epoch: 8}, k.register(RegisterRequest{Broker: b}))
+			require.Equal(t, RegisterResponse{Epoch: 9}, k.register(RegisterRequest{Broker: b}))
 		},
 	}, {
 		name: "registration with a stale start count is rejected",
@@ -85,13 +86,13 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 				b.Incarnation = b.Incarnation.WithStartCount(startCount)
 				return RegisterRequest{Broker: b}
 			}
-			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(at(2)))
+			require.Equal(t, RegisterResponse{Epoch: 8}, k.register(at(2)))
 			require.Equal(t, RegisterResponse{Code: partition.StaleBroker}, k.register(at(1)))
-			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(at(2)), "a retry")
+			require.Equal(t, RegisterResponse{Epoch: 8}, k.register(at(2)), "a retry")
 			restored := at(2)
 			restored.Broker.Incarnation = uuid(77).WithStartCount(2)
 			require.Equal(t, RegisterResponse{Code: partition.StaleBroker}, k.register(restored), "another process with the same start count")
-			require.Equal(t, RegisterResponse{Epoch: 8}, k.register(at(3)))
+			require.Equal(t, RegisterResponse{Epoch: 9}, k.register(at(3)))
 			b := at(1)
 			b.Broker.Directory = uuid(999)
 			k.killBrokers(2)
@@ -113,28 +114,28 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 		name: "broker stays fenced until it has applied its own registration",
 		run: func(t *testing.T, k *cluster) {
 			k.register(RegisterRequest{Broker: testBroker(4, 1)})
-			req := HeartbeatRequest{Broker: 4, Epoch: 7, Applied: 6}
-			require.Equal(t, HeartbeatResponse{Fenced: true, Offset: 7}, k.heartbeat(req))
-			req.Applied = 7
-			require.Equal(t, HeartbeatResponse{Offset: 8}, k.heartbeat(req))
+			req := HeartbeatRequest{Broker: 4, Epoch: 8, Applied: 7}
+			require.Equal(t, HeartbeatResponse{Fenced: true, Offset: 8}, k.heartbeat(req))
+			req.Applied = 8
+			require.Equal(t, HeartbeatResponse{Offset: 9}, k.heartbeat(req))
 		},
 	}, {
 		name: "broker stays fenced while it asks to be fenced",
 		run: func(t *testing.T, k *cluster) {
 			k.register(RegisterRequest{Broker: testBroker(4, 1)})
-			require.Equal(t, HeartbeatResponse{Fenced: true, Offset: 7}, k.heartbeat(HeartbeatRequest{Broker: 4, Epoch: 7, Applied: 7, WantFence: true}))
+			require.Equal(t, HeartbeatResponse{Fenced: true, Offset: 8}, k.heartbeat(HeartbeatRequest{Broker: 4, Epoch: 8, Applied: 8, WantFence: true}))
 		},
 	}, {
 		name: "broker is fenced at its own request",
 		run: func(t *testing.T, k *cluster) {
-			require.Equal(t, HeartbeatResponse{Fenced: true, Offset: 7}, k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: k.brokerEpoch(2), Applied: 6, WantFence: true}))
-			require.Equal(t, Event{Kind: FencedItself, Broker: 2, Epoch: 3}, k.events[len(k.events)-1])
+			require.Equal(t, HeartbeatResponse{Fenced: true, Offset: 8}, k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: k.brokerEpoch(2), Applied: 7, WantFence: true}))
+			require.Equal(t, Event{Kind: FencedItself, Broker: 2, Epoch: 4}, k.events[len(k.events)-1])
 		},
 	}, {
 		name: "heartbeat of a dead incarnation does nothing (I11)",
 		run: func(t *testing.T, k *cluster) {
 			k.register(RegisterRequest{Broker: testBroker(2, 1)})
-			require.Equal(t, HeartbeatResponse{Code: partition.StaleBroker}, k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: 3, Applied: 7}))
+			require.Equal(t, HeartbeatResponse{Code: partition.StaleBroker}, k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: 4, Applied: 8}))
 			b, _ := k.table.Broker(2)
 			require.True(t, b.Fenced)
 		},
@@ -154,7 +155,7 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 		run: func(t *testing.T, k *cluster) {
 			k.holdProposals = true
 			k.register(RegisterRequest{Broker: testBroker(4, 1)})
-			require.Equal(t, HeartbeatResponse{Offset: 6}, k.sendCaughtUpHeartbeat(2))
+			require.Equal(t, HeartbeatResponse{Offset: 7}, k.sendCaughtUpHeartbeat(2))
 		},
 	}, {
 		name: "broker is fenced one session timeout after its last heartbeat",
@@ -168,7 +169,7 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 			k.now = startTime.Add(3 * time.Second)
 			k.stepController(Tick{})
 			require.Equal(t, brokerIDs(2), k.fencedBrokers())
-			require.Equal(t, Event{Kind: FencedSilent, Broker: 2, Epoch: 3}, k.events[len(k.events)-1])
+			require.Equal(t, Event{Kind: FencedSilent, Broker: 2, Epoch: 4}, k.events[len(k.events)-1])
 			k.now = startTime.Add(5*time.Second - 1)
 			k.stepController(Tick{})
 			require.Equal(t, brokerIDs(2), k.fencedBrokers())
@@ -183,7 +184,7 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 			k.now = startTime.Add(2 * time.Second)
 			k.sendCaughtUpHeartbeat(1)
 			k.sendCaughtUpHeartbeat(3)
-			k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: 3, Applied: 7})
+			k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: 4, Applied: 8})
 			k.now = startTime.Add(3 * time.Second)
 			k.stepController(Tick{})
 			require.Equal(t, brokerIDs(2), k.fencedBrokers())
@@ -191,9 +192,9 @@ func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
 	}, {
 		name: "broken link fences at once, but only the named incarnation",
 		run: func(t *testing.T, k *cluster) {
-			k.stepController(LinkBroken{Broker: 2, Epoch: 2})
-			require.Empty(t, k.fencedBrokers())
 			k.stepController(LinkBroken{Broker: 2, Epoch: 3})
+			require.Empty(t, k.fencedBrokers())
+			k.stepController(LinkBroken{Broker: 2, Epoch: 4})
 			require.Equal(t, brokerIDs(2), k.fencedBrokers())
 		},
 	}, {

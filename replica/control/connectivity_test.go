@@ -106,7 +106,7 @@ func TestCutOffLeaderIsReplacedOnlyIfThatHelps(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			k, id := newBalancingCluster(t, partition.NewestLevel)
+			k, id := newBalancingCluster(t)
 			if test.isr != nil {
 				k.mustAlterISR(k.newAlterISRRequest(id, test.isr...))
 			}
@@ -125,14 +125,14 @@ func TestCutOffLeaderIsReplacedOnlyIfThatHelps(t *testing.T) {
 }
 
 func TestUnreachableLeaderIsReplacedOnceRequestsFail(t *testing.T) {
-	k, id := newBalancingCluster(t, partition.NewestLevel)
+	k, id := newBalancingCluster(t)
 	k.runWithLinks(time.Minute, onlyProbesFail())
 	k.runWithLinks(time.Second, hostIsBroken())
 	require.EqualValues(t, 2, k.partitionState(id).Leader)
 }
 
 func TestPinnedLeaderIsReplacedUntilItIsReachable(t *testing.T) {
-	k, id := newBalancingCluster(t, partition.NewestLevel)
+	k, id := newBalancingCluster(t)
 	k.mustTransfer(id, 3)
 	links := connectivity.Graph{
 		1: linkReport(brokerIDs(2), brokerIDs(3)),
@@ -151,7 +151,7 @@ func TestPinnedLeaderIsReplacedUntilItIsReachable(t *testing.T) {
 }
 
 func TestSurveyFollowsSuspectsAndSessionTimeouts(t *testing.T) {
-	k, _ := newBalancingCluster(t, partition.NewestLevel)
+	k, _ := newBalancingCluster(t)
 	isSurveying := func() bool {
 		resp, ok := k.heartbeat(HeartbeatRequest{Broker: 1, Epoch: k.brokerEpoch(1), Applied: k.table.Offset()}).(HeartbeatResponse)
 		require.True(t, ok)
@@ -173,7 +173,7 @@ func TestSurveyFollowsSuspectsAndSessionTimeouts(t *testing.T) {
 }
 
 func TestUnreachableBrokerCausesASurveyOnlyWhileAnotherIsFenced(t *testing.T) {
-	k, _ := newBalancingCluster(t, partition.NewestLevel)
+	k, _ := newBalancingCluster(t)
 	k.runWithLinks(time.Second, connectivity.Graph{2: {Unreachable: brokerIDs(1)}})
 	require.False(t, k.controller.needsSurvey())
 	k.killBrokers(3)
@@ -199,7 +199,7 @@ func TestControllerStepsDownOnlyIfAnotherVoterMayDoBetter(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			k, _ := newBalancingCluster(t, partition.NewestLevel)
+			k, _ := newBalancingCluster(t)
 			k.stepController(Lead{Self: 1, Term: 1})
 			if test.fenced != partition.NoBroker {
 				k.killBrokers(test.fenced)
@@ -212,7 +212,7 @@ func TestControllerStepsDownOnlyIfAnotherVoterMayDoBetter(t *testing.T) {
 
 func TestControllerBacksOffFromSteppingDownForADeadVoter(t *testing.T) {
 	const first = minTermSessions * defaultSessionTimeout
-	k, _ := newBalancingCluster(t, partition.NewestLevel)
+	k, _ := newBalancingCluster(t)
 	k.killBrokers(3)
 	nextTermLasts := func(want time.Duration) {
 		t.Helper()

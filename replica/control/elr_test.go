@@ -4,9 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
 )
 
 // reportLogEnd has brokers report the same log end of a partition.
@@ -164,7 +165,6 @@ func TestPartitionCreatedBelowMinISRSurvivesItsFirstLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newClusterWithBrokers(t, 3)
-			k.commitRecords([]partition.Record{partition.SetLevel{Level: partition.LevelOfRestore}})
 			existing := k.createTopic(partition.TopicConfig{Name: "existing"})
 			k.killBrokers(2, 3)
 			id := create(k, existing)

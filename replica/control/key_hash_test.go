@@ -2,7 +2,6 @@ package control
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -35,7 +34,6 @@ func TestDefaultKeyHashFollowsOnlyTheTopicsOfTheApplication(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newClusterWithBrokers(t, 3)
-			k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2})
 			require.Equal(t, partition.Murmur2, k.createdKeyHash(t, config{Name: "first"}))
 			require.Equal(t, partition.OK, k.sendRequest(CreateTopic{tt.existing, uuid(1)}).(partition.CreateTopicResponse).Code)
 			require.Equal(t, tt.want, k.createdKeyHash(t, config{Name: "second"}))
@@ -48,14 +46,7 @@ func TestDefaultKeyHashFollowsOnlyTheTopicsOfTheApplication(t *testing.T) {
 
 func TestDefaultKeyHashReturnsToMurmur2WithoutTheLastXXHashTopic(t *testing.T) {
 	k := newClusterWithBrokers(t, 3)
-	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2})
 	require.Equal(t, partition.XXHash64, k.createdKeyHash(t, partition.TopicConfig{Name: "old", KeyHash: partition.XXHash64}))
 	require.Equal(t, partition.OK, k.sendRequest(partition.DeleteTopicRequest{Name: "old"}).(partition.ChangeResponse).Code)
 	require.Equal(t, partition.Murmur2, k.createdKeyHash(t, partition.TopicConfig{Name: "new"}))
-}
-
-func TestDefaultKeyHashIsXXHash64WhileABrokerKnowsNoOther(t *testing.T) {
-	k := newClusterWithBrokers(t, 3)
-	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 1})
-	require.Equal(t, partition.XXHash64, k.createdKeyHash(t, partition.TopicConfig{Name: "new"}))
 }

@@ -4,141 +4,181 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/base/upgrade"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire"
 )
 
-// reportMetadataLevels advances the clock by d while brokers send heartbeats with their supported
-// levels. It returns early with the first proposal that is left in flight, and otherwise returns
-// nil.
-func (k *cluster) reportMetadataLevels(d time.Duration, levels map[partition.BrokerID]int32) []partition.Record {
-	for end := k.now.Add(d); k.now.Before(end); k.now = k.now.Add(time.Second) {
-		k.stepController(Tick{})
-		for id, level := range levels {
-			k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.brokerEpoch(id), Applied: k.table.Offset(), Level: level})
-		}
-		if len(k.proposedRecords) > 0 {
-			return k.proposedRecords
-		}
+const oldLevel, newLevel = partition.MinLevel, partition.NewestLevel
+
+// newStoredCluster returns three unfenced brokers at the given level. Broker 1 has just become the controller.
+func newStoredCluster(t *testing.T, level int32) *cluster {
+	k := newCluster(t)
+	k.table = partition.NewTable()
+	k.table.Apply(1, []partition.Record{partition.SetLevel{Level: level}})
+	for id := partition.BrokerID(1); id <= 3; id++ {
+		at := log.Offset(2 * id)
+		k.table.Apply(at, []partition.Record{partition.RegisterBroker{Broker: testBroker(id, 1)}})
+		k.table.Apply(at+1, []partition.Record{partition.ChangeBroker{ID: id, Epoch: partition.BrokerEpoch(at)}})
 	}
-	return nil
+	k.metadataOffset = k.table.Offset()
+	k.controller = New(Config{Voters: 3}, k.table)
+	k.stepController(Lead{Term: 1, Self: 1})
+	return k
 }
 
-func TestMetadataLevelRisesAfterAllBrokersSupportIt(t *testing.T) {
-	type levels = map[partition.BrokerID]int32
-	raised := []partition.Record{partition.SetLevel{Level: 2}}
-	for _, tt := range []struct {
-		name string
-		run  func(k *cluster) []partition.Record
-		want []partition.Record
-	}{
-		{"all brokers support the level", func(k *cluster) []partition.Record {
-			require.Nil(t, k.reportMetadataLevels(metadataLevelUpgradeDelay, levels{1: 2, 2: 2, 3: 2}))
-			return k.reportMetadataLevels(5*time.Second, levels{1: 2, 2: 2, 3: 2})
-		}, raised},
-		{"some brokers support a higher level", func(k *cluster) []partition.Record {
-			return k.reportMetadataLevels(2*metadataLevelUpgradeDelay, levels{1: 3, 2: 2, 3: 4})
-		}, raised},
-		{"one broker supports only a lower level", func(k *cluster) []partition.Record {
-			return k.reportMetadataLevels(2*metadataLevelUpgradeDelay, levels{1: 2, 2: 0, 3: 2})
-		}, nil},
-		{"a brief downgrade restarts the wait", func(k *cluster) []partition.Record {
-			require.Nil(t, k.reportMetadataLevels(metadataLevelUpgradeDelay-time.Minute, levels{1: 2, 2: 2, 3: 2}))
-			require.Nil(t, k.reportMetadataLevels(time.Minute, levels{1: 2, 2: 1, 3: 2}))
-			return k.reportMetadataLevels(metadataLevelUpgradeDelay-time.Minute, levels{1: 2, 2: 2, 3: 2})
-		}, nil},
+// An upgradedCluster comes from the previous release. Its sessions outlast the week.
+type upgradedCluster struct{ *cluster }
+
+func newUpgradedCluster(t *testing.T) upgradedCluster {
+	k := upgradedCluster{newStoredCluster(t, oldLevel)}
+	k.failOver()
+	return k
+}
+
+func (k upgradedCluster) failOver() {
+	k.controller = New(Config{Session: 1000 * time.Hour}, k.table)
+	k.stepController(Lead{})
+}
+
+// reportAges sends a heartbeat of the new release for each broker from 1 on.
+func (k upgradedCluster) reportAges(ages ...time.Duration) {
+	for i, age := range ages {
+		id := partition.BrokerID(i + 1)
+		k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.brokerEpoch(id), Applied: k.table.Offset(), Level: newLevel, LevelAge: age})
+	}
+}
+
+func (k *cluster) reportLevel(id partition.BrokerID, level int32) {
+	k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.brokerEpoch(id), Applied: k.table.Offset(), Level: level})
+}
+
+func (k *cluster) levelAfter(d time.Duration) int32 {
+	k.now = k.now.Add(d)
+	k.stepController(Tick{})
+	return k.table.Level()
+}
+
+func TestFirstEntryOfNewClusterSetsTheNewestLevel(t *testing.T) {
+	c := New(Config{Voters: 3}, partition.NewTable())
+	require.Equal(t, []partition.Record{partition.SetLevel{Level: newLevel}}, c.Step(startTime, Lead{Term: 1, Self: 1}).Propose)
+}
+
+func TestLevelRisesToMinLevelOnceNoOlderBrokerMayServe(t *testing.T) {
+	for name, third := range map[string]func(*cluster){
+		"reports the level": func(k *cluster) { k.reportLevel(3, oldLevel) },
+		"registers again":   func(k *cluster) { k.sendRequest(RegisterRequest{Broker: testBroker(3, 2)}) },
+		"times out":         func(k *cluster) { k.levelAfter(defaultSessionTimeout) },
 	} {
-		t.Run(tt.name, func(t *testing.T) {
-			k := newClusterWithBrokers(t, 3)
-			k.controller = New(Config{}, k.table)
-			k.stepController(Lead{})
-			k.holdProposals = true // keep the proposal in flight, so that reportMetadataLevels returns it
-			require.Equal(t, tt.want, tt.run(k))
+		k := newStoredCluster(t, oldLevel-1)
+		k.reportLevel(2, newLevel)
+		require.EqualValues(t, oldLevel-1, k.levelAfter(time.Second), name)
+		third(k)
+		require.EqualValues(t, oldLevel, k.table.Level(), name)
+	}
+}
+
+func TestRunningOldBrokerBlocksEveryEntry(t *testing.T) {
+	k := newStoredCluster(t, 3)
+	before := k.table.Offset()
+	k.reportLevel(3, oldLevel-1)
+	k.reportLevel(2, oldLevel)
+	k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: "a"}, Topic: uuid(1)})
+	resp := k.sendRequest(upgrade.FinalizeRequest{Level: oldLevel}).(partition.ChangeResponse)
+	require.Equal(t, partition.Unsupported, resp.Code)
+	require.Contains(t, resp.Text, "broker 3 runs an earlier release")
+	require.Equal(t, before, k.table.Offset())
+}
+
+func TestRequestForMinLevelLeavesTheRollbackPossible(t *testing.T) {
+	k := newUpgradedCluster(t)
+	k.reportAges(0, 0, 0)
+	require.Equal(t, partition.OK, k.sendRequest(upgrade.FinalizeRequest{Level: oldLevel}).(partition.ChangeResponse).Code)
+	require.EqualValues(t, oldLevel, k.table.Level())
+}
+
+func TestNewLevelRisesAWeekAfterTheLastUpgrade(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, tt := range map[string]struct {
+		then func(k upgradedCluster) // five days after the upgrade
+		left time.Duration
+	}{
+		"nothing happens":        {func(upgradedCluster) {}, 2 * day},
+		"controller changes":     {func(k upgradedCluster) { k.failOver(); k.reportAges(5*day, 4*day, 6*day) }, 3 * day},
+		"broker forgets its age": {func(k upgradedCluster) { k.sendRequest(RegisterRequest{Broker: testBroker(1, 2000)}); k.reportAges(0) }, 2 * day},
+		"broker is rolled back":  {func(k upgradedCluster) { k.reportLevel(1, oldLevel); k.reportAges(0) }, 7 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newUpgradedCluster(t)
+			k.reportAges(0, 0, 0)
+			k.levelAfter(5 * day)
+			tt.then(k)
+			require.EqualValues(t, oldLevel, k.levelAfter(tt.left-1))
+			require.EqualValues(t, newLevel, k.levelAfter(1))
 		})
 	}
 }
 
-// A request that needs a level waits only until all brokers support it, not for another 10 minutes.
-func TestCreatingTopicWithKeyHashSettingRaisesMetadataLevel(t *testing.T) {
-	k := newClusterWithBrokers(t, 3)
-	hashed := partition.TopicConfig{Name: "rides", KeyHash: partition.Murmur2}
-	create := func() partition.CreateTopicResponse {
-		return k.sendRequest(CreateTopic{hashed, uuid(1)}).(partition.CreateTopicResponse)
+func TestNewLevelWaitsForABrokerThatHasNotReported(t *testing.T) {
+	k := newUpgradedCluster(t)
+	k.reportAges(upgrade.Delay, upgrade.Delay)
+	require.EqualValues(t, oldLevel, k.levelAfter(2*upgrade.Delay))
+}
+
+func TestFinalizeUpgradeNeedsEveryBrokerToSupportTheLevel(t *testing.T) {
+	k := newUpgradedCluster(t)
+	finalize := func(want partition.Code, text string, level int32) {
+		t.Helper()
+		resp := k.sendRequest(upgrade.FinalizeRequest{}).(partition.ChangeResponse)
+		require.Equal(t, want, resp.Code)
+		require.Contains(t, resp.Text, text)
+		require.Equal(t, level, k.table.Level())
 	}
-	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 1})
-	refused := create()
-	require.Equal(t, partition.NotAttempted, refused.Code)
-	require.True(t, refused.Code.Retriable())
-	require.Contains(t, refused.Text, "KeyHash")
-	require.EqualValues(t, 1, k.table.Level())
-
-	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{3: 2})
-	require.Equal(t, partition.OK, create().Code)
-	require.EqualValues(t, 2, k.table.Level())
-	made, _ := k.table.Topic("rides")
-	require.Equal(t, partition.Murmur2, made.Config.KeyHash)
-
-	hashed.KeyHash = partition.XXHash64
-	require.Equal(t, partition.TopicExists, create().Code)
-	hashed.KeyHash = 0
-	require.Equal(t, partition.OK, create().Code)
-	resp := k.sendRequest(partition.AlterTopicRequest{
-		Topic: uuid(1), Config: partition.TopicConfig{Retention: time.Hour},
-	})
-	require.Equal(t, partition.OK, resp.(partition.ChangeResponse).Code)
-	made, _ = k.table.Topic("rides")
-	require.Equal(t, partition.Murmur2, made.Config.KeyHash, "other changes keep the key hash")
-	require.Equal(t, time.Hour, made.Config.Retention)
-}
-
-// A broker that is down may return with its old release.
-func TestMetadataLevelWaitsForFencedBrokers(t *testing.T) {
-	k := newClusterWithBrokers(t, 3)
+	k.reportAges(0, 0)
+	finalize(partition.NotAttempted, "broker 3 has not reported its release yet", oldLevel)
 	k.killBrokers(3)
-	k.controller = New(Config{}, k.table)
-	k.stepController(Lead{})
-	require.Nil(t, k.reportMetadataLevels(2*metadataLevelUpgradeDelay, map[partition.BrokerID]int32{1: 2, 2: 2}))
-	k.restartBroker(RegisterRequest{Broker: testBroker(3, 9)})
-	k.holdProposals = true
-	require.Nil(t, k.reportMetadataLevels(metadataLevelUpgradeDelay, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2}))
-	got := k.reportMetadataLevels(5*time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2})
-	require.Equal(t, []partition.Record{partition.SetLevel{Level: 2}}, got)
+	finalize(partition.NotAttempted, "start or remove it", oldLevel)
+	k.startBroker(3)
+	k.reportLevel(3, oldLevel)
+	finalize(partition.Unsupported, "broker 3 runs an earlier release", oldLevel)
+	k.reportLevel(3, newLevel)
+	finalize(partition.OK, "", newLevel)
+	finalize(partition.OK, "", newLevel)
 
-	k.proposedRecords, k.holdProposals = nil, false
-	k.commitRecords(got)
-	require.EqualValues(t, 2, k.table.Level())
-	require.Nil(t, k.reportMetadataLevels(metadataLevelUpgradeDelay, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2}), "the level is raised only once")
+	k.reportLevel(2, newLevel+1) // the controller is now one of the old brokers
+	finalize(partition.Unsupported, "broker 1 runs an earlier release", newLevel)
+	k.reportLevel(1, newLevel+1)
+	k.reportLevel(3, newLevel+1)
+	finalize(partition.NotAttempted, "", newLevel) // a controller never writes a level that it cannot read
 }
 
-func TestNewClusterStartsAtHighestCommonMetadataLevel(t *testing.T) {
-	type levels = map[partition.BrokerID]int32
-	k := newClusterWithBrokers(t, 0)
-	k.controller = New(Config{Voters: 2}, k.table)
-	k.stepController(Lead{})
-	k.sendRequest(RegisterRequest{Broker: testBroker(1, 1)})
-	k.reportMetadataLevels(time.Second, levels{1: 4})
-	require.EqualValues(t, 1, k.table.Level(), "the second voter may run an earlier release")
-
-	k.sendRequest(RegisterRequest{Broker: testBroker(2, 1)})
-	k.reportMetadataLevels(time.Second, levels{1: 4, 2: 3})
-	require.EqualValues(t, 3, k.table.Level())
-
-	k.reportMetadataLevels(metadataLevelUpgradeDelay-time.Minute, levels{1: 4, 2: 4})
-	require.EqualValues(t, 3, k.table.Level(), "a later upgrade can be rolled back")
+func TestOnlyAdjacentReleasesRegister(t *testing.T) {
+	for release, want := range map[int32]partition.Code{
+		upgrade.Release - 2: partition.Unsupported,
+		upgrade.Release - 1: partition.OK,
+		0:                   partition.OK, // 0.9.0 sends no number
+		upgrade.Release + 1: partition.OK,
+		upgrade.Release + 2: partition.Unsupported,
+	} {
+		resp := newCluster(t).sendRequest(RegisterRequest{Broker: testBroker(1, 1), Release: release})
+		require.Equal(t, want, resp.(RegisterResponse).Code, "release %d", release)
+	}
 }
 
-func TestNewRetentionAndCompactionSettingsRequireUpgradedBrokers(t *testing.T) {
-	k := newClusterWithBrokers(t, 3)
-	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{1: 4, 2: 3, 3: 4})
-	created := k.sendRequest(CreateTopic{partition.TopicConfig{Name: "a", SegmentAge: time.Hour}, uuid(1)}).(partition.CreateTopicResponse)
-	require.Equal(t, partition.Unsupported, created.Code)
-	require.Contains(t, created.Text, "broker 2 runs an earlier release")
+func TestMessagesCarryLevelAgeAndRelease(t *testing.T) {
+	var w wire.Writer
+	heartbeat := HeartbeatRequest{Broker: 1, Level: newLevel, LevelAge: time.Hour}
+	heartbeat.Encode(&w)
+	gotHeartbeat, err := DecodeHeartbeatRequest(w.Bytes())
+	require.NoError(t, err)
+	require.Equal(t, heartbeat, gotHeartbeat)
 
-	k.sendRequest(CreateTopic{partition.TopicConfig{Name: "a"}, uuid(1)})
-	alter := partition.AlterTopicRequest{Topic: uuid(1), Config: partition.TopicConfig{SegmentAge: time.Hour}}
-	require.Equal(t, partition.Unsupported, k.sendRequest(alter).(partition.ChangeResponse).Code)
-
-	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{2: 4})
-	require.Equal(t, partition.OK, k.sendRequest(alter).(partition.ChangeResponse).Code)
-	require.EqualValues(t, partition.LevelOfCleanupSettings, k.table.Level())
+	w = wire.Writer{}
+	(&RegisterRequest{Broker: testBroker(1, 1), Release: upgrade.Release}).Encode(&w)
+	gotRegistration, err := DecodeRegisterRequest(w.Bytes())
+	require.NoError(t, err)
+	require.EqualValues(t, upgrade.Release, gotRegistration.Release)
 }

@@ -6,11 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/stretchr/testify/require"
 )
 
 // A randomCluster is a cluster whose brokers start, crash, lose records and restart at random. Each
@@ -73,6 +74,7 @@ func runSeed(t *testing.T, seed uint64) uint64 {
 		lastLeaderOrFollowerEpoch: map[replicaID]log.Epoch{},
 		rebuildingReplicas:        map[replicaID]bool{},
 	}
+	w.committedEntries = [][]partition.Record{{partition.SetLevel{Level: partition.NewestLevel}}} // by newCluster
 	w.holdProposals = true
 	for id := 1; id <= 4; id++ {
 		p := &brokerProcess{Broker: testBroker(partition.BrokerID(id), 0)}

@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"testing"
 
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
-)
 
-func (k *cluster) reportLevel(id partition.BrokerID, level int32) {
-	k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.brokerEpoch(id), Applied: k.table.Offset(), Level: level})
-}
+	"github.com/samsalog/samsa/partition"
+)
 
 func (k *cluster) restoreTopic(req partition.RestoreTopicRequest) partition.ChangeResponse {
 	return k.sendRequest(req).(partition.ChangeResponse)
@@ -38,8 +35,6 @@ func TestRestoreTopicNeedsFreeNameAndUnusedID(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newClusterWithBrokers(t, 2)
-			k.reportLevel(1, partition.NewestLevel)
-			k.reportLevel(2, partition.NewestLevel)
 			k.sendRequest(CreateTopic{Config: named("live"), Topic: uuid(1)})
 			require.Equal(t, partition.OK, k.restoreTopic(request{Config: named("marked"), Topic: uuid(50), Mark: "m"}).Code)
 			tt.req.Mark, tt.req.Topic = cmp.Or(tt.req.Mark, "m"), cmp.Or(tt.req.Topic, uuid(60))
@@ -49,20 +44,12 @@ func TestRestoreTopicNeedsFreeNameAndUnusedID(t *testing.T) {
 	}
 }
 
-func TestRestoreWaitsForLevelAndAdaptsTopicToCluster(t *testing.T) {
+func TestRestoreAdaptsTopicToCluster(t *testing.T) {
 	k := newClusterWithBrokers(t, 2)
 	req := partition.RestoreTopicRequest{
 		Config: partition.TopicConfig{Name: "rides", Durability: partition.Replicated, KeyHash: partition.XXHash64}, KafkaConfigs: "a=b\n", FormerlyCompacted: true, Topic: uuid(50), Mark: "m",
 	}
-	k.reportLevel(1, partition.NewestLevel)
-	k.reportLevel(2, partition.LevelOfRestore-1)
-	resp := k.restoreTopic(req)
-	require.Equal(t, partition.Unsupported, resp.Code)
-	require.Contains(t, resp.Text, "broker 2 runs an earlier release")
-
-	k.reportLevel(2, partition.NewestLevel)
 	require.Equal(t, partition.OK, k.restoreTopic(req).Code)
-	require.GreaterOrEqual(t, k.table.Level(), int32(partition.LevelOfRestore))
 	topic, _ := k.table.TopicByID(req.Topic)
 	require.Equal(t, partition.TopicConfig{Name: "rides", KeyHash: partition.XXHash64}.WithDefaults(2, false), topic.Config)
 	require.Equal(t, req.KafkaConfigs, topic.KafkaConfigs)

@@ -5,9 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
 )
 
 // A blackout is a partition on the brokers 1 to 3, whose leader is broker 3.
@@ -20,7 +21,6 @@ type blackout struct {
 func newBlackout(t *testing.T, cfg partition.TopicConfig) *blackout {
 	k := &blackout{cluster: newClusterWithBrokers(t, 3)}
 	k.controller.cfg.SurvivorDelay, k.controller.cfg.Session = time.Minute, 24*time.Hour
-	k.commitRecords([]partition.Record{partition.SetLevel{Level: partition.LevelOfReplacement}})
 	cfg.Name = "rides"
 	k.id = k.createTopic(cfg)
 	k.sendRequest(partition.TransferRequest{ID: k.id, To: 3})

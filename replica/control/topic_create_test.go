@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
 )
 
 func TestCreateTopicAppliesDefaultsAndRejectsInvalidConfig(t *testing.T) {
@@ -29,15 +30,15 @@ func TestCreateTopicAppliesDefaultsAndRejectsInvalidConfig(t *testing.T) {
 	}, {
 		name:   "same configuration again is a success",
 		config: config{Name: "taken", Partitions: 2},
-		want:   resp{Topic: taken, Offset: 9},
+		want:   resp{Topic: taken, Offset: 10},
 	}, {
 		name:   "zero fields match anything",
 		config: config{Name: "taken"},
-		want:   resp{Topic: taken, Offset: 9},
+		want:   resp{Topic: taken, Offset: 10},
 	}, {
 		name:   "different configuration is rejected",
 		config: config{Name: "taken", Partitions: 3},
-		want: resp{Code: partition.TopicExists, Topic: taken, Offset: 9,
+		want: resp{Code: partition.TopicExists, Topic: taken, Offset: 10,
 			Text: "Partitions is 2, not 3 (add partitions with Client.AddPartitions)"},
 	}, {
 		name:   "name that differs only by case is rejected",

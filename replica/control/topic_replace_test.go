@@ -4,15 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
 )
 
-func TestReplaceTopicConfigNeedsUpgradedBrokersAndCurrentConfig(t *testing.T) {
+func TestReplaceTopicConfigNeedsCurrentConfig(t *testing.T) {
 	k := newClusterWithBrokers(t, 3)
-	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{1: 6, 2: 5, 3: 6})
 	create := CreateTopic{Config: partition.TopicConfig{Name: "a", Compact: true, Retention: time.Hour}, Topic: uuid(1)}
-	require.Equal(t, partition.Unsupported, k.sendRequest(CreateTopicWithKafkaConfigs{create, "a=b\n"}).(partition.CreateTopicResponse).Code)
 	k.sendRequest(create)
 	before, _ := k.table.Topic("a")
 	replace := func(cfg partition.TopicConfig, kafkaConfigs string) partition.Code {
@@ -20,15 +19,12 @@ func TestReplaceTopicConfigNeedsUpgradedBrokersAndCurrentConfig(t *testing.T) {
 		return k.sendRequest(partition.ReplaceTopicConfigRequest{Change: change}).(partition.ChangeResponse).Code
 	}
 	defaults := partition.TopicConfig{Name: "a", KeyHash: partition.XXHash64}
-	require.Equal(t, partition.Unsupported, replace(defaults, ""), "an earlier release would forget that the topic was compacted")
 
-	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{2: 6})
 	require.Equal(t, partition.InvalidTopic, replace(partition.TopicConfig{Name: "a", Replicas: 2, KeyHash: partition.XXHash64}, ""))
 	require.Equal(t, partition.InvalidTopic, replace(partition.TopicConfig{Name: "a", MinISR: 4, KeyHash: partition.XXHash64}, ""))
 	require.Equal(t, partition.OK, replace(defaults, "a=b\n"))
 	require.Equal(t, partition.OK, replace(defaults, "a=b\n"), "a retry")
 	require.Equal(t, partition.NotAttempted, replace(defaults, "c=d\n"), "the sender has missed a change")
-	require.EqualValues(t, partition.LevelOfKafkaConfigs, k.table.Level())
 
 	k.sendRequest(partition.AlterTopicRequest{Topic: before.ID, Config: partition.TopicConfig{RetentionBytes: 5}})
 	after, _ := k.table.Topic("a")

@@ -3,9 +3,10 @@ package control
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/stretchr/testify/require"
 )
 
 // Each case starts from a leaderless partition with replicas 1, 2 and 3. Broker 3 fell out of the
@@ -16,6 +17,7 @@ func TestUncleanElectionPicksMostCompleteReplicaOnlyOnRequest(t *testing.T) {
 		k.sendRequest(partition.ElectRequest{ID: id, To: to})
 	}
 	resp := func(k *cluster, b partition.BrokerID, end LogEnd) {
+		end.CurrentLeaderEpoch = k.partitionState(end.ID).Epoch
 		k.stepController(LogEnds{LogEndsResponse{Broker: b, Epoch: k.brokerEpoch(b), Ends: []LogEnd{end}}})
 	}
 	tests := []struct {
@@ -113,11 +115,10 @@ func TestUncleanElectionPicksMostCompleteReplicaOnlyOnRequest(t *testing.T) {
 	}, {
 		name: "ELR member that has just been unfenced is preferred",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			other := k.createTopic(partition.TopicConfig{Name: "other", Replicas: 2})
 			elect(k, id, 1)
 			k.register(RegisterRequest{Broker: testBroker(2, 77)})
 			k.holdProposals = true
-			k.transferLeadership(other, k.partitionState(other).Replicas[1]) // puts an entry in flight
+			k.sendRequest(CreateTopic{partition.TopicConfig{Name: "other", Replicas: 2}, uuid(50)}) // puts an entry in flight
 			resp(k, 1, LogEnd{ID: id, End: 8})
 			k.holdProposals = false
 			k.proposedRecords = []partition.Record{partition.ChangeBroker{ID: 2, Epoch: k.brokerEpoch(2)}} // a delayed record that unfences broker 2 commits first
@@ -165,21 +166,17 @@ func TestUncleanElectionWaitsUntilCandidatesStopFollowing(t *testing.T) {
 	const leaderless = 2 // the leader epoch after two leaders have failed
 	tests := []struct {
 		name   string
-		level  int32
 		end    LogEnd             // broker 3's first response
 		leader partition.BrokerID // elected without a second response
 	}{
-		{"current epoch", partition.LevelOfTransactions, LogEnd{End: 9, CurrentLeaderEpoch: leaderless}, 3},
-		{"previous epoch", partition.LevelOfTransactions, LogEnd{End: 9, CurrentLeaderEpoch: 1}, partition.NoBroker},
-		{"first epoch", partition.LevelOfTransactions, LogEnd{End: 9}, partition.NoBroker},
-		{"unusable log has no epoch", partition.LevelOfTransactions, LogEnd{Damaged: true, Unusable: true}, 4},
-		{"previous epoch during an upgrade", partition.LevelOfRemoveBroker, LogEnd{End: 9, CurrentLeaderEpoch: 1}, partition.NoBroker},
-		{"release that reports no epoch", partition.LevelOfRemoveBroker, LogEnd{End: 9}, 3},
+		{"current epoch", LogEnd{End: 9, CurrentLeaderEpoch: leaderless}, 3},
+		{"previous epoch", LogEnd{End: 9, CurrentLeaderEpoch: 1}, partition.NoBroker},
+		{"first epoch", LogEnd{End: 9}, partition.NoBroker},
+		{"unusable log has no epoch", LogEnd{Damaged: true, Unusable: true}, 4},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			k := newClusterWithBrokers(t, 4)
-			k.commitRecords([]partition.Record{partition.SetLevel{Level: tt.level}})
 			id := k.createTopic(partition.TopicConfig{Name: "rides", Replicas: 4, MinISR: 1})
 			k.mustAlterISR(k.newAlterISRRequest(id, 1, 2))
 			k.killBrokers(1)
@@ -210,7 +207,7 @@ func TestUncleanlyElectedLeaderMustReportRecoveryBeforeISRExpands(t *testing.T) 
 	k.mustAlterISR(k.newAlterISRRequest(id, 1))
 	k.killBrokers(1)
 	k.sendRequest(partition.ElectRequest{ID: id, To: 2})
-	k.stepController(LogEnds{LogEndsResponse{Broker: 2, Epoch: k.brokerEpoch(2), Ends: []LogEnd{{ID: id}}}})
+	k.stepController(LogEnds{LogEndsResponse{Broker: 2, Epoch: k.brokerEpoch(2), Ends: []LogEnd{{ID: id, CurrentLeaderEpoch: k.partitionState(id).Epoch}}}})
 	require.True(t, k.partitionState(id).Recovering)
 	require.Equal(t, replica.AlterISRAnswer{Code: partition.Malformed}, k.sendAlterISR(k.newAlterISRRequest(id, 2, 3)))
 	req := k.newAlterISRRequest(id, 2)

@@ -87,7 +87,7 @@ func TestRestartKeepsSavedStorageTimesAndEstimatesTheRest(t *testing.T) {
 
 			f.restart()
 			require.False(t, f.saves(atSecond(8), true), "the file has not been read yet")
-			f.replica.SetMetadataLevel(currentLevel, test.oldPartition)
+			f.replica.SetCreatedByEarlierRelease(test.oldPartition)
 			c := f.follow(atSecond(9))
 			require.Equal(t, test.want, f.storageTimes())
 			_, grace := c.UpgradeGracePeriodEnd(atSecond(9))
@@ -102,9 +102,6 @@ func TestRestartKeepsSavedStorageTimesAndEstimatesTheRest(t *testing.T) {
 func TestStorageTimesAreSavedOnlyWhenChangedAndDue(t *testing.T) {
 	f := newRetentionFixture(t, 1)
 	c := f.lead(testNow)
-	c.SetMetadataLevel(rollbackLevel, false)
-	require.False(t, f.saves(testNow, true), "the metadata level does not allow the file")
-	c.SetMetadataLevel(currentLevel, false)
 	require.True(t, f.saves(testNow, false))
 	require.False(t, f.saves(testNow, true), "nothing has changed")
 
@@ -119,31 +116,22 @@ func TestStorageTimesAreSavedOnlyWhenChangedAndDue(t *testing.T) {
 	require.True(t, f.saves(due, true), "a failed write is retried")
 }
 
-func TestOldSegmentIsClosedUnlessRollbackWouldDeleteIt(t *testing.T) {
-	for _, test := range []struct {
-		level    int32
-		upgraded bool
-		after    time.Duration
-	}{
-		{currentLevel, false, hourlyTopic.SegmentAge},
-		{currentLevel, true, hourlyTopic.SegmentAge},
-		{rollbackLevel, false, hourlyTopic.SegmentAge},
-		{rollbackLevel, true, hourlyTopic.Retention},
-	} {
+func TestOldSegmentIsClosedAtSegmentAge(t *testing.T) {
+	for _, upgraded := range []bool{false, true} {
 		f := newRetentionFixture(t, 1)
-		f.replica.SetMetadataLevel(test.level, test.upgraded)
+		f.replica.SetCreatedByEarlierRelease(upgraded)
 		c := f.lead(testNow)
-		for _, age := range []time.Duration{test.after - 1, test.after} {
+		for _, age := range []time.Duration{hourlyTopic.SegmentAge - 1, hourlyTopic.SegmentAge} {
 			c.TrackRecordStorageTimes(testNow.Add(age))
 			f.appendBatch(1)
 		}
-		require.Equal(t, []log.Offset{0, 2}, f.segmentBases(), "%+v", test)
+		require.Equal(t, []log.Offset{0, 2}, f.segmentBases(), "upgraded: %v", upgraded)
 	}
 }
 
 func TestUpgradeGracePeriodEndsWithRetentionOrWithItsRecords(t *testing.T) {
 	f := newRetentionFixture(t, 1)
-	f.replica.SetMetadataLevel(currentLevel, true)
+	f.replica.SetCreatedByEarlierRelease(true)
 	c := f.lead(testNow)
 	f.appendBatch(1)
 	until, ok := c.UpgradeGracePeriodEnd(testNow)

@@ -15,11 +15,6 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-const (
-	currentLevel  = partition.LevelOfCleanupSettings
-	rollbackLevel = currentLevel - 1 // the cluster can still return to a release without storage times
-)
-
 var hourlyTopic = partition.TopicConfig{Retention: time.Hour, SegmentAge: time.Minute}
 
 // A retentionFixture is a replica of hourlyTopic, and its host. All records have the timestamp testNow.
@@ -51,7 +46,6 @@ func (f *retentionFixture) restart() {
 	f.replica = new(Replica)
 	f.replica.Init(old.cfg, f, datadir.Found{Label: old.Label(), Path: old.Path, Log: old.Log})
 	f.replica.SetTopicConfig(hourlyTopic)
-	f.replica.SetMetadataLevel(currentLevel, false)
 }
 
 func (f *retentionFixture) lead(now time.Time) *Replica { return f.assign(now, assignment(1, 1, 1)) }
@@ -125,7 +119,7 @@ func TestRetainDeletesCommittedSegmentsBeyondTheLimits(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f, stored := newRetentionFixture(t, 1, 1, 1), testNow.Add(24*time.Hour)
-			f.replica.SetMetadataLevel(currentLevel, test.upgraded)
+			f.replica.SetCreatedByEarlierRelease(test.upgraded)
 			c := f.lead(stored)
 			c.High.Store(3 - test.uncommitted)
 			c.Retain(stored.Add(test.age), test.topic, Bounds{})
@@ -169,7 +163,7 @@ func (f *retentionFixture) reopenWithUnreadableSegments() {
 
 func TestRetentionReadsSegmentsOnlyIfSomeMayHaveExpired(t *testing.T) {
 	f := newRetentionFixture(t, 1)
-	f.replica.SetMetadataLevel(currentLevel, true)
+	f.replica.SetCreatedByEarlierRelease(true)
 	c := f.lead(testNow)
 	require.NoError(t, c.Log.Roll())
 	f.appendBatch(1)
@@ -214,7 +208,7 @@ func TestFullPreUpgradeSegmentsCanExpireByTimestamp(t *testing.T) {
 		{"not without an upgrade", false, 2 * time.Hour, 3, 0},
 	} {
 		f, now := newRetentionFixture(t, 1, 1, 1), testNow.Add(test.age)
-		f.replica.SetMetadataLevel(currentLevel, test.upgraded)
+		f.replica.SetCreatedByEarlierRelease(test.upgraded)
 		c := f.lead(now)
 		c.High.Store(int64(test.high))
 		require.Equal(t, test.start > 0, c.DeleteExpiredPreUpgradeSegments(now, hourlyTopic, Bounds{}), test.name)
@@ -226,7 +220,7 @@ func TestTrimDeletesRecordsAndFollowerReportsItsProgress(t *testing.T) {
 	const trimmed = "trimmed from 0"
 	for _, test := range []struct {
 		name                string
-		rollback, offline   bool
+		offline             bool
 		fails               logtest.Op
 		to, first, reported log.Offset
 		calls               []string
@@ -235,7 +229,6 @@ func TestTrimDeletesRecordsAndFollowerReportsItsProgress(t *testing.T) {
 		{name: "part of a batch", to: 1, first: 1, reported: 1, calls: []string{"notify"}},
 		{name: "a segment", to: 2, first: 2, reported: 2, calls: []string{trimmed, "notify"}},
 		{name: "everything", to: 4, first: 4, reported: 4, calls: []string{"roll", trimmed, "notify"}},
-		{name: "whole batches while a rollback is possible", rollback: true, to: 3, first: 2, reported: 3, calls: []string{trimmed, "notify"}},
 		{name: "new start is not saved", fails: logtest.Create, to: 3, calls: []string{"delete failed"}},
 		{name: "segment is not removed", fails: logtest.Remove, to: 3, first: 3, reported: 2, calls: []string{"delete failed", trimmed, "notify"}},
 		{name: "broker is offline", offline: true, to: 2, first: 2},
@@ -243,9 +236,6 @@ func TestTrimDeletesRecordsAndFollowerReportsItsProgress(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			f := newRetentionFixture(t, 2, 2)
 			c := f.follow(testNow)
-			if test.rollback {
-				c.SetMetadataLevel(rollbackLevel, false)
-			}
 			if test.fails != 0 {
 				f.disk.Inject(logtest.Fault{Op: test.fails, Every: 1, Err: syscall.ENOSPC})
 			}
@@ -266,19 +256,16 @@ func TestTrimDoesNotRollSegmentThatStillHasRecords(t *testing.T) {
 	require.Equal(t, []log.Offset{0}, f.segmentBases())
 }
 
-func TestFollowersDeleteNoMoreThanTheLeaderHas(t *testing.T) {
-	for level, want := range map[int32]log.Offset{currentLevel: 3, rollbackLevel: 2} {
-		f := newRetentionFixture(t, 2, 2)
-		f.replica.SetMetadataLevel(level, false)
-		f.replica.High.Store(4)
-		c := f.assign(testNow, assignment(1, 1, 2))
-		require.NoError(t, c.Trim(3))
-		out := c.Step(testNow, replica.Fetched{
-			From: 2, BrokerEpoch: 1, Sequence: 1, LogEpoch: 1, LogEnd: 4, Known: true,
-			Partition: replica.FetchPartition{ID: c.ID, Epoch: 1, LastEpoch: 1, Fetch: 4, Ack: 4, MaxBytes: 1},
-		})
-		require.Equal(t, want, out.Fetch.Answer(c.ID).Start, "level %d", level)
-	}
+func TestFollowersDeleteAsMuchAsTheLeaderHas(t *testing.T) {
+	f := newRetentionFixture(t, 2, 2)
+	f.replica.High.Store(4)
+	c := f.assign(testNow, assignment(1, 1, 2))
+	require.NoError(t, c.Trim(3))
+	out := c.Step(testNow, replica.Fetched{
+		From: 2, BrokerEpoch: 1, Sequence: 1, LogEpoch: 1, LogEnd: 4, Known: true,
+		Partition: replica.FetchPartition{ID: c.ID, Epoch: 1, LastEpoch: 1, Fetch: 4, Ack: 4, MaxBytes: 1},
+	})
+	require.EqualValues(t, 3, out.Fetch.Answer(c.ID).Start)
 }
 
 func TestNewLeaderCountsPartlyDeletedBatchAsCommitted(t *testing.T) {

@@ -5,9 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
 )
 
 // A broker that restores a snapshot behaves like one that applied every entry, whether or not it
@@ -79,17 +80,21 @@ func TestBrokerReportsPartitionOffsetsAndMetadataChanges(t *testing.T) {
 		require.EqualValues(t, len(newBatch(4, 10)), n.HandleInfo(t.Context(), partition.InfoRequest{ID: id, Size: true}).Size)
 		require.Equal(t, partition.UnknownPartition, n.HandleInfo(t.Context(), partition.InfoRequest{}).Code)
 
-		image := n.HandleMetadata(t.Context(), partition.MetadataRequest{After: -1, MaxWaitMs: 60_000})
+		poll := func(req partition.MetadataRequest) partition.Image {
+			image, _ := n.PollMetadata(t.Context(), req, 0)
+			return image
+		}
+		image := poll(partition.MetadataRequest{After: -1, MaxWaitMs: 60_000})
 		require.Len(t, image.Topics, 1)
 		begun := time.Now()
-		require.Equal(t, image.Offset, n.HandleMetadata(t.Context(), partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 700}).Offset)
+		require.Equal(t, image.Offset, poll(partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 700}).Offset)
 		require.Equal(t, 700*time.Millisecond, time.Since(begun))
 		// If nothing has changed, the response omits the brokers and topics.
-		idle := n.HandleMetadata(t.Context(), partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 700, Cluster: image.Cluster})
+		idle := poll(partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 700, Cluster: image.Cluster})
 		require.Equal(t, partition.Image{Cluster: image.Cluster, Offset: image.Offset, Controller: 1, Voters: image.Voters}, idle)
 		newer := make(chan partition.Image, 1)
 		go func() {
-			newer <- n.HandleMetadata(t.Context(), partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 60_000})
+			newer <- poll(partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 60_000})
 		}()
 		time.Sleep(time.Second)
 		c.createTopic(partition.TopicConfig{Name: "more"})
@@ -99,14 +104,14 @@ func TestBrokerReportsPartitionOffsetsAndMetadataChanges(t *testing.T) {
 		image = n.Image()
 		begun = time.Now()
 		old := partition.MetadataRequest{After: image.Offset, Controller: 3, MaxWaitMs: 60_000}
-		require.Equal(t, partition.BrokerID(1), n.HandleMetadata(t.Context(), old).Controller)
+		require.Equal(t, partition.BrokerID(1), poll(old).Controller)
 		require.Zero(t, time.Since(begun))
 		old.After++ // a client with newer metadata may be right about the controller
 		old.MaxWaitMs = 300
-		n.HandleMetadata(t.Context(), old)
+		poll(old)
 		require.Equal(t, 300*time.Millisecond, time.Since(begun))
 		go func() {
-			newer <- n.HandleMetadata(t.Context(), partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 60_000})
+			newer <- poll(partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 60_000})
 		}()
 		synctest.Wait()
 		c.quorum.setLeader(2)

@@ -236,7 +236,7 @@ func (r *Replica) isStillOpen(t log.ProducerTransaction) bool {
 }
 
 // mayBeCommitting returns false only if the transaction's coordinator has confirmed that it owes no
-// commit marker. One of an earlier release does not know the request.
+// commit marker.
 func (n *Node) mayBeCommitting(ctx context.Context, t log.ProducerTransaction) bool {
 	coordinators, ok := n.transactionCoordinators.(optional.VerdictChecker)
 	if !ok {

@@ -13,8 +13,7 @@ import (
 // upgradeSaveInterval bounds the running time that a crash takes from the progress of an upgrade.
 const upgradeSaveInterval = 10 * time.Minute
 
-// An upgradeTimer measures, across restarts, how long this broker has supported its release's metadata
-// level. It is nil if that level needs no such time.
+// An upgradeTimer measures, across restarts, how long this broker has supported its release's metadata level.
 type upgradeTimer struct {
 	path     string
 	atStart  upgrade.Progress
@@ -22,33 +21,22 @@ type upgradeTimer struct {
 }
 
 func newUpgradeTimer(cfg *Config, startCount uint64) *upgradeTimer {
-	if partition.NewestLevel <= upgrade.LastQuickLevel {
-		return nil
-	}
 	path := filepath.Join(cfg.Dir, upgrade.FileName)
 	payload, _ := log.ReadFile(cfg.FS, path, upgrade.FileMagic, upgrade.FileVersion) // without the file, the time begins again
 	return &upgradeTimer{path, upgrade.DecodeProgress(payload).Resume(partition.NewestLevel, startCount), time.Now()}
 }
 
 func (t *upgradeTimer) progress() upgrade.Progress {
-	if t == nil {
-		return upgrade.Progress{}
-	}
 	p := t.atStart
 	p.Age += time.Since(t.openedAt)
 	return p
-}
-
-func isFounder(q Quorum) bool {
-	f, ok := q.(extendedQuorum)
-	return ok && f.IsFounder()
 }
 
 // runUpgradeProgressLoop saves the progress at the start, periodically and at the stop, until the
 // cluster has reached the level.
 func (n *Node) runUpgradeProgressLoop() {
 	timer := n.upgradeTimer
-	for running := true; timer != nil && n.MetadataLevel() < partition.NewestLevel && !n.failed.Load(); {
+	for running := true; n.MetadataLevel() < partition.NewestLevel && !n.failed.Load(); {
 		progress := timer.progress()
 		if err := log.WriteFile(n.cfg.FS, timer.path, upgrade.FileMagic, upgrade.FileVersion, progress.Encode()); err != nil {
 			n.logger.Warn("upgrade progress not saved; a restart may delay the metadata level", "broker", n.self, "error", err)

@@ -8,10 +8,6 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-// ignoresBehind reports whether a broker leads like one of release 0.5.0, which skips that field of a
-// fetch. In a third of the seeds, every other broker does.
-func (w *World) ignoresBehind(id partition.BrokerID) bool { return w.opt.Seed%3 == 0 && id%2 == 1 }
-
 // A catchUpTarget is what a follower must hold before it counts as caught up.
 type catchUpTarget struct {
 	committed      log.Offset // when it began to fetch from the current leader; 0 if its leader was deposed by then
@@ -44,7 +40,7 @@ func (o *invariantChecker) checkCaughtUp(c *simReplica) {
 
 // checkNewISRMembers checks the labels of the followers that a leader has added to the ISR (I47).
 func (o *invariantChecker) checkNewISRMembers(id partition.ID, p *partitionModel, old, st *partition.State) {
-	if old.Leader == partition.NoBroker || o.w.ignoresBehind(old.Leader) {
+	if old.Leader == partition.NoBroker {
 		return
 	}
 	for _, member := range st.ISR {

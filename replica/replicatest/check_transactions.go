@@ -265,7 +265,7 @@ func (p *partitionModel) passAheadOfMarker(reader string, k batchInfo) bool {
 	if o.coordinatorLostData() || p.historyVersion > 0 || p.lostMarker { // the marker may be that of a repeated identity
 		return true
 	}
-	if !x.commitRequested || x.transactor.protocol == kafkaV1 || p.w.now < p.w.transactions.upgradeAt {
+	if !x.commitRequested || x.transactor.protocol == kafkaV1 {
 		return false
 	}
 	o.counts.ReadAhead++

@@ -255,7 +255,7 @@ func (w *World) describeUnconvergedPartition(id partition.ID, p *partitionModel)
 // leader (I40), or returns "" if there is none.
 func (w *World) describeMisplacedLeader() string {
 	t := w.checker.metadata
-	if w.config.balanceDelay == 0 || t.Level() < partition.LevelOfClusterOperations {
+	if w.config.balanceDelay == 0 {
 		return ""
 	}
 	for i, id := range w.checker.livePartitionIDs {

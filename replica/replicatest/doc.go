@@ -161,11 +161,11 @@
 //	I45 The controller gives up on an absent or damaged replica only in a Synced topic, and only if
 //	    two others have survived. Such an election loses no committed record.
 //
-// Joins. In a third of the seeds, some leaders act like those of release 0.5.0 (check_join.go):
+// Joins (check_join.go):
 //
 //	I47 The cluster relies on no fact before it is durable. A follower joins the ISR only after it
-//	    has cleared Behind in its label, unless its leader is of that release. A broker is unfenced
-//	    only once its list of replicas is complete, unless its disk has refused a write.
+//	    has cleared Behind in its label. A broker is unfenced only once its list of replicas is
+//	    complete, unless its disk has refused a write.
 //	I48 A follower clears Behind only once it holds all that was committed when it began to follow
 //	    the current leader, and has flushed that unless the topic is Unsynced.
 //

@@ -28,7 +28,6 @@ func (p *brokerProcess) admitFetch(follower *brokerProcess, req replica.FetchReq
 
 // serveFetch handles a follower's fetch request.
 func (p *brokerProcess) serveFetch(req replica.FetchRequest, respond func(*fetchResult)) {
-	req.DeferInSession = req.DeferInSession && !p.w.ignoresBehind(p.id) // that release skips both fields
 	var session *fetchSession
 	if req.Cold {
 		if session = p.sessionFor(req); session == nil {
@@ -83,7 +82,6 @@ func (p *brokerProcess) handleFetchPartition(req replica.FetchRequest, part repl
 		return s
 	}
 	p.w.checker.markReplicaChanged(c)
-	part.Behind = part.Behind && !p.w.ignoresBehind(p.id)
 	high := c.HighWatermark()
 	role, v := c.HandleFetch(c.now(), req.From, req.Number(), &part, &s.Served)
 	s.Copy, s.Role = &c.Replica, role

@@ -82,7 +82,7 @@ var transactionBugs = []overlay.Bug{
 	{Name: "readers pass an abort marker that is not committed", Rules: "I21 I22", Seed: 1, Edits: overlay.Replace(participantFile,
 		"if !final", "@ && false")},
 	{Name: "readers pass the commit marker of a reused epoch", Rules: "I22", Seed: 1, Edits: overlay.Replace(coordinatorFile,
-		"c.writer != c.producer && c.allowsDeferredJoins()", "@ || c.verdict == Committed && c.allowsDeferredJoins()")},
+		"EndsEpoch = c.writer != c.producer", "@ || c.verdict == Committed")},
 	{Name: "readers pass an open transaction behind a commit", Rules: "I21 I22", Seed: 1, Edits: overlay.Replace(participantFile,
 		"if open := c.Log.OpenTransactions(); len(open) > 0", "@ && false")},
 	{Name: "the readers' limit survives a change of leader", Rules: "I21 I22", Seed: 203, Edits: overlay.Replace(participantFile,

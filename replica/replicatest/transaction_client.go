@@ -27,7 +27,6 @@ type transactionWorkload struct {
 	tombstones  bool    // clients write them; their expiry would often mask that of a marker
 	producerIDs int64   // number of IDs drawn so far
 
-	upgradeAt          time.Duration // when the metadata level allows rules T12 and T14
 	deferredIdentities map[txn.Identity]bool
 
 	newestIdentity   map[string]txn.Identity      // that any client has received, by transactional ID
@@ -54,8 +53,8 @@ func newTransactionWorkload(w *World, rng *rand.Rand) *transactionWorkload {
 		w: w, rng: rng, names: []string{"orders", "payments", "refunds"}[:1+rng.IntN(3)],
 		lastEpoch: []int16{3, math.MaxInt16 - 1}[rng.IntN(2)], lateRate: []float64{0, 0.02, 0.1}[rng.IntN(3)],
 		readBytes: []int32{100, 500, maxPartitionFetchBytes}[rng.IntN(3)], tombstones: rng.IntN(3) == 0,
-		upgradeAt: []time.Duration{0, 0, time.Second, math.MaxInt64}[w.opt.Seed/5%4], deferredIdentities: make(map[txn.Identity]bool),
-		newestIdentity: make(map[string]txn.Identity), unfetchableUntil: make(map[fetchRoute]time.Duration),
+		deferredIdentities: make(map[txn.Identity]bool),
+		newestIdentity:     make(map[string]txn.Identity), unfetchableUntil: make(map[fetchRoute]time.Duration),
 	}
 }
 
@@ -63,14 +62,6 @@ func newTransactionWorkload(w *World, rng *rand.Rand) *transactionWorkload {
 func (l *transactionWorkload) newProducerID() int64 {
 	l.producerIDs++
 	return l.producerIDs
-}
-
-// metadataLevel stands in for the controller, whose week of waiting no run lasts.
-func (l *transactionWorkload) metadataLevel() int32 {
-	if l.w.now < l.upgradeAt {
-		return partition.LevelOfDeferredJoins - 1
-	}
-	return partition.LevelOfDeferredJoins
 }
 
 // lateness decides whether a message is held back, and for how long. The network's own delays seldom

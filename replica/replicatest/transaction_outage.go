@@ -45,7 +45,7 @@ func (l *transactionWorkload) runMarkerOutage() bool {
 	const id = 98
 	w := l.w
 	ids := slices.DeleteFunc(slices.Clone(w.checker.livePartitionIDs), func(id partition.ID) bool { return id == l.coordinatorID })
-	if len(ids) < 2 || l.metadataLevel() < partition.LevelOfDeferredJoins || w.checker.coordinatorLostData() {
+	if len(ids) < 2 || w.checker.coordinatorLostData() {
 		return true
 	}
 	if w.now < w.postponedUntil { // a leader's search for orphans may still wait for the end of a fault

@@ -18,7 +18,7 @@ import (
 // offsets at which topics and groups were created, and a restore reproduces their order.
 
 // readCreationOffsets asks the coordinator of one of the groups when the topics were created. The result is
-// empty if no group has an offset to compare them with, or if the broker runs an earlier release.
+// empty if no group has an offset to compare them with, or on Apache Kafka.
 func readCreationOffsets(ctx context.Context, r *cluster.Router, commits []archive.Commit, ids []partition.UUID) (map[partition.UUID]log.Offset, error) {
 	created := make(map[partition.UUID]log.Offset)
 	known := slices.IndexFunc(commits, func(c archive.Commit) bool { return c.GroupCreated != 0 })

@@ -60,7 +60,7 @@ var (
 //     again, and now get the error from Send.
 //   - If the member crashes or loses its partitions, their next owner handles the uncommitted records
 //     again. An open transaction holds up the readers of the output until the member is removed, or
-//     the broker in its process is fenced. On Kafka and on brokers up to release 0.7.0, it holds up
+//     the broker in its process is fenced. On Kafka, it holds up
 //     them and that owner for 10 s, or up to 80 s if transactions have been that slow.
 //
 // Dead letters stay outside the transaction, except with RunState. A record still has one outcome after

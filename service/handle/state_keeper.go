@@ -191,7 +191,7 @@ func (k *stateKeeper) run(ctx context.Context) {
 }
 
 // rejoinOnceIndexed moves a member that has loaded its keys to the brokers' index, after an upgrade. It keeps
-// working while they build that.
+// working while they build that. It is for 0.9.0 only; see partition.LevelOfKeyIndex.
 func (k *stateKeeper) rejoinOnceIndexed(ctx context.Context) {
 	if k.layout.Indexed {
 		return

@@ -191,7 +191,7 @@ func (c *collector) collectTopics(ctx context.Context) {
 }
 
 // collectMissingOffsets sends one request for each partition whose leader responds but has not
-// reported its offsets. Such a leader runs an older release, or has only just taken over.
+// reported its offsets. Such a leader is on Apache Kafka, or has only just taken over.
 func (c *collector) collectMissingOffsets(ctx context.Context) {
 	var missing []samsa.TopicPartition
 	for _, t := range c.Topics {

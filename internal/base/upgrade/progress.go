@@ -6,13 +6,13 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// A broker whose release supports a level above LastQuickLevel keeps its [Progress] in this file, in the
-// format of log.WriteFile:
+// Until its cluster has reached the newest level, a broker keeps its [Progress] in this file, in the format
+// of log.WriteFile:
 //
 //	upgrade   version 1: the level int32, the start count int64, and the running time in
 //	          nanoseconds, int64
 //
-// Earlier releases ignore it. A file that lags, is missing or is damaged only delays the level.
+// A file that lags, is missing or is damaged only delays the level.
 const (
 	FileName    = "upgrade"
 	FileMagic   = 0x53555047 // "SUPG"

@@ -26,7 +26,6 @@ type model struct {
 	plan       *Plan
 	racks      map[partition.BrokerID]string
 	voterOnly  ids
-	level      int32 // the metadata level that brokers report
 	serial     int
 	copies     int // replicas that steps have added
 }
@@ -39,7 +38,7 @@ func newModel(t testing.TB, brokers ...partition.BrokerID) *model {
 }
 
 func newEmptyModel(t testing.TB, voters ...partition.BrokerID) *model {
-	m := &model{t: t, now: time.Unix(1e9, 0), table: partition.NewTable(), voters: voters, level: partition.NewestLevel}
+	m := &model{t: t, now: time.Unix(1e9, 0), table: partition.NewTable(), voters: voters}
 	m.failOver()
 	return m
 }
@@ -104,7 +103,7 @@ func (m *model) epoch(id partition.BrokerID) partition.BrokerEpoch {
 }
 
 func (m *model) heartbeat(id partition.BrokerID) {
-	m.send(control.HeartbeatRequest{Broker: id, Epoch: m.epoch(id), Applied: m.table.Offset(), Level: m.level})
+	m.send(control.HeartbeatRequest{Broker: id, Epoch: m.epoch(id), Applied: m.table.Offset(), Level: partition.NewestLevel})
 }
 
 // start starts those of the brokers that are not running.

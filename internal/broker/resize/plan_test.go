@@ -250,22 +250,6 @@ func TestImpossibleResizeIsRefused(t *testing.T) {
 	require.Zero(t, m.table.Resize())
 }
 
-func TestResizeNeedsTheNewReleaseOnAllRunningBrokers(t *testing.T) {
-	m := newEmptyModel(t, 1, 2, 3)
-	m.level = partition.LevelOfClusterOperations - 1
-	m.start(3)
-	m.level = partition.NewestLevel
-	m.start(1, 2)
-	err := m.request(partition.ResizeRequest{Drain: 3})
-	require.ErrorIs(t, err, partition.Unsupported)
-	require.ErrorContains(t, err, "broker 3 runs an earlier release")
-
-	m.kill(3)
-	m.failOver()
-	require.ErrorContains(t, m.request(partition.ResizeRequest{Drain: 2}), "the brokers [3] have not reported their release")
-	require.NoError(t, m.request(partition.ResizeRequest{Drain: 3}), "a dead broker can be drained")
-}
-
 func TestRemoveBrokerDropsItsOffsetsReplicas(t *testing.T) {
 	m := newModel(t, 1)
 	m.mustCreate(config{Name: topics.Offsets})

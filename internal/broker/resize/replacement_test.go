@@ -28,7 +28,7 @@ func (m *lossModel) beginReplacing(id partition.BrokerID) {
 }
 
 func (m *lossModel) fillDisk(id partition.BrokerID) {
-	m.send(control.HeartbeatRequest{Broker: id, Epoch: m.epoch(id), Applied: m.table.Offset(), Level: m.level, Full: true})
+	m.send(control.HeartbeatRequest{Broker: id, Epoch: m.epoch(id), Applied: m.table.Offset(), Level: partition.NewestLevel, Full: true})
 }
 
 func TestReplacementAndReturnEachWaitAnHour(t *testing.T) {
@@ -162,18 +162,6 @@ func TestReplacementKeepsAStandInThatTheMajorityNeeds(t *testing.T) {
 	require.Nil(t, replacementSteps(c, census{}, nil).Voter)
 }
 
-func TestReplacementWaitsForItsMetadataLevel(t *testing.T) {
-	m := &lossModel{model: newEmptyModel(t, 1, 2, 3)}
-	m.level = partition.LevelOfReplacement - 1
-	m.start(1, 2, 3, 4)
-	m.mustCreate(config{Name: "rides"})
-	id := partitionID(m.topic("rides"), 0)
-	require.NoError(t, m.change(partition.ReassignRequest{ID: id, Replicas: ids{3, 2, 1}}))
-	m.kill(3)
-	require.Contains(t, m.settle(time.Hour), "upgrade them")
-	require.Zero(t, m.table.Placement(id))
-}
-
 func TestReplacerTimers(t *testing.T) {
 	f := fixture{phase: partition.ResizeDone, down: ids{4}, topics: topicsByName{"a": topicOf(3, 2, on(1, 2, 4).inSync(1, 2))}}
 	run := func(t *testing.T, f fixture, free int64) (*fakeBroker, *logLines) {
@@ -240,19 +228,6 @@ func TestReplicaThatIsLargerThanItsLeaderFreesNoSpace(t *testing.T) {
 	id := idOf("a", 0)
 	r := replacement{used: usage{1: {replicas: sizes{id: 10}}, 2: {replicas: sizes{id: 30}}}}
 	require.Zero(t, r.bytesToCopy(id, &partition.State{Leader: 1}, 2))
-}
-
-func TestReplacementBeginsAtItsMetadataLevel(t *testing.T) {
-	stepsAt := func(level int32, lost ids) Steps {
-		im := fixture{phase: partition.ResizeDone, down: lost}.image()
-		im.Level = level
-		c, err := newCluster(im)
-		require.NoError(t, err)
-		return replacementSteps(c, census{lost: lost}, nil)
-	}
-	require.Zero(t, stepsAt(partition.LevelOfReplacement-1, nil))
-	require.Empty(t, stepsAt(partition.LevelOfReplacement-1, ids{3}).Requests)
-	require.Len(t, stepsAt(partition.LevelOfReplacement, ids{3}).Requests, 1)
 }
 
 func TestReplacementRemovesNoVoterIfOnlyHalfOfTheOthersRun(t *testing.T) {

@@ -55,7 +55,7 @@ func (s *state) setTopic(cluster partition.UUID, t partition.Topic, counts []int
 	if t.ID != s.topic || cluster != s.cluster {
 		s.cluster, s.topic, s.cursors, s.prune = cluster, t.ID, nil, true
 	}
-	if counts != nil || len(t.Partitions) != len(s.cursors) { // a broker of an earlier release sends no counts
+	if counts != nil || len(t.Partitions) != len(s.cursors) { // Apache Kafka sends no counts
 		s.prune = s.prune || !slices.Equal(counts, s.placement.counts)
 		s.placement = placement{t.Config.KeyHash, len(t.Partitions), counts}
 	}

@@ -1,12 +1,8 @@
 package groups
 
 import (
-	"context"
 	"testing"
-	"time"
 
-	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -30,29 +26,4 @@ func TestFirstAssignorThatCoordinatorSupportsIsChosen(t *testing.T) {
 		}
 		require.Equal(t, tt.want, chooseAssignor(list), "%v", tt.names)
 	}
-}
-
-// A coordinator that runs an earlier release rejects the assignor name "range". The member must
-// then join without naming one.
-func TestMemberJoinsWithoutAssignorOnOlderCoordinator(t *testing.T) {
-	mgr, client := newTestManager(t)
-	params := joinParams{groupID: "g", topics: []string{"a"}, sessionTimeout: time.Minute, rebalanceTimeout: time.Minute, assignor: "range"}
-	m := &memberProxy{
-		mgr: mgr, id: mgr.newMemberID(), groupID: "g", sessionTimeout: params.sessionTimeout, lastSeen: time.Now(),
-		wakeRunLoop: make(chan struct{}, 1), joinCompleted: make(chan struct{}), partitionsAdded: make(chan struct{}),
-		assignmentUpdated: make(chan struct{}),
-	}
-	m.ctx, m.cancel = context.WithCancel(mgr.ctx)
-	m.coordinatorSession = group.NewSession(mgr.sessionConfig(m.id, params))
-	m.prepareSessionWithoutAssignor(params)
-	first := m.coordinatorSession.Step(time.Now(), group.Tick{}).Send
-	require.Equal(t, "range", first.Assignor)
-
-	m.stepCoordinatorSession(group.Answered{Sequence: first.Sequence, Response: group.HeartbeatResponse{Code: partition.Unsupported}})
-	mgr.startGoroutine(m.run)
-	require.Zero(t, m.awaitJoined(t.Context()))
-	info, err := client.Group("g").Info(t.Context())
-	require.NoError(t, err)
-	require.Len(t, info.Members, 1)
-	require.Equal(t, "uniform", info.Assignor)
 }

@@ -8,12 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sample"
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/partition"
 )
 
 // An ownershipLedger records which client is consuming each partition, and fails the test if a
@@ -132,7 +133,7 @@ func TestConsumerProtocolKeepsOneOwnerWhileSubscriptionsChange(t *testing.T) {
 	subscriptions := [][]string{{"x"}, {"y"}, {"x", "y"}}
 	for seed := range uint64(sample.Of(60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			withBroker(t, false, func(t *testing.T, b *testBroker) {
+			withBroker(t, func(t *testing.T, b *testBroker) {
 				for _, name := range []string{"x", "y"} {
 					require.NoError(t, b.client.CreateTopic(t.Context(), samsa.TopicConfig{Name: name, Partitions: partitions}))
 				}

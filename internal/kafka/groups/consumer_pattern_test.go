@@ -5,10 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/partition"
 )
 
 // patternHeartbeat sends a heartbeat with the pattern "new-.*", and returns the new assignment, or
@@ -37,7 +38,7 @@ func (b *testBroker) joinPatternClients(n int) (clients []*testClient) {
 }
 
 func TestPatternMembersShareNewTopicWithoutRevocation(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		clients := b.joinPatternClients(3)
 		require.NoError(t, b.client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "new-1", Partitions: 6}))
 		var assigned []partition.ID
@@ -55,7 +56,7 @@ func TestPatternMembersShareNewTopicWithoutRevocation(t *testing.T) {
 }
 
 func TestPatternMemberGetsNewTopicsWhileMoreAreCreated(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		clients := b.joinPatternClients(2)
 		var assigned []partition.ID
 		for i := 0; len(assigned) == 0; i++ {

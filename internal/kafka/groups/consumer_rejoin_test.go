@@ -6,10 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/transport"
 )
 
 // A heartbeatBlocker is a transport whose nodes fail to send group heartbeats while blocked is set.
@@ -38,7 +39,7 @@ func (n heartbeatBlockerNode) Call(ctx context.Context, to transport.Addr, req t
 // A client keeps its member ID when it unsubscribes and subscribes again. If its earlier proxy went
 // on trying to leave, the coordinator would reassign the partitions that the client has just received.
 func TestUnconfirmedLeaveDoesNotRemoveRejoinedMember(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		network := &heartbeatBlocker{Transport: b.Transport}
 		c := (&testBroker{Transport: network, t: t}).newClient("")
 		other := b.newClient("")

@@ -3,14 +3,15 @@ package groups
 import (
 	"testing"
 
-	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 )
 
 // A member that joined a closing listener would keep its partitions until its session ended.
 func TestDrainingManagerRejectsNewMembers(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		c := b.newClient("")
 		c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicNames: []string{"a"}})
 		c.mgr.Drain(func() bool { return true })

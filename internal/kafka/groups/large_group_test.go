@@ -12,7 +12,7 @@ import (
 // The leader's SyncGroup rewrites the records of all members in one batch, which exceeds the default
 // MaxBatchBytes here although each request is small.
 func TestGroupWithLargeStateRebalances(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		const members, metadataBytes = 6, 200 << 10
 		c := b.newClient("")
 		joined := make([]*kmsg.JoinGroupResponse, members)

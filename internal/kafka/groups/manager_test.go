@@ -6,45 +6,32 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
-	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A testBroker is a broker with the topics "a" and "b", which have one partition each. While legacy
-// is set, it rejects classic requests, as earlier releases do.
+// A testBroker is a broker with the topics "a" and "b", which have one partition each.
 type testBroker struct {
 	transport.Transport
 	t      *testing.T
-	legacy atomic.Bool
 	client *samsa.Client
 }
 
-func (b *testBroker) Join(addr transport.Addr, h transport.Handler) (transport.Node, error) {
-	return b.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
-		if f.Kind == protocol.ClassicGroup.Kind && b.legacy.Load() {
-			return transport.Frame{}, transport.ErrUnknownKind
-		}
-		return h(ctx, from, f)
-	})
-}
-
-func withBroker(t *testing.T, legacy bool, test func(t *testing.T, b *testBroker)) {
+func withBroker(t *testing.T, test func(t *testing.T, b *testBroker)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &testBroker{Transport: transport.NewNetwork(), t: t}
-		b.legacy.Store(legacy)
 		broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true, Addr: "broker", Transport: b})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = broker.Close() })
@@ -55,11 +42,6 @@ func withBroker(t *testing.T, legacy bool, test func(t *testing.T, b *testBroker
 		}
 		test(t, b)
 	})
-}
-
-func withBothReleases(t *testing.T, test func(t *testing.T, b *testBroker)) {
-	t.Run("current", func(t *testing.T) { withBroker(t, false, test) })
-	t.Run("legacy", func(t *testing.T) { withBroker(t, true, test) })
 }
 
 // newManager returns the Manager of another listener, and a function that kills that listener.
@@ -166,7 +148,7 @@ func (b *testBroker) startSamsaConsumer() *samsa.Consumer {
 }
 
 func TestClassicClientNeverGetsTopicThatItHasLeft(t *testing.T) {
-	withBothReleases(t, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		c := b.newClient("range")
 		require.Equal(t, []string{"a"}, c.rebalance("a"))
 		for range 2 { // a proxy may need one rebalance to learn of the revocation, and one to confirm it
@@ -178,7 +160,7 @@ func TestClassicClientNeverGetsTopicThatItHasLeft(t *testing.T) {
 }
 
 func TestConsumerProtocolClientNeverGetsTopicThatItHasLeft(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		c := b.newClient("")
 		require.Equal(t, []string{"a"}, c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicNames: []string{"a"}}))
 		require.Empty(t, c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicNames: []string{"b"}}))
@@ -191,7 +173,7 @@ func TestConsumerProtocolClientNeverGetsTopicThatItHasLeft(t *testing.T) {
 }
 
 func TestLongPatternSurvivesFailover(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		first, kill := b.newManager()
 		c := &testClient{t: t, mgr: first}
 		require.Equal(t, []string{"a"}, c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicRegex: new(strings.Repeat("unused|", 500) + "a.*")}))
@@ -203,7 +185,7 @@ func TestLongPatternSurvivesFailover(t *testing.T) {
 }
 
 func TestPatternMatchesInternalTopicOnlyByName(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		c := b.newClient("")
 		require.ElementsMatch(t, []string{"a", "b"}, c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicRegex: new(".*")}))
 		require.Contains(t, c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicRegex: new(".*|__consumer_offsets")}), "__consumer_offsets")
@@ -211,7 +193,7 @@ func TestPatternMatchesInternalTopicOnlyByName(t *testing.T) {
 }
 
 func TestClassicClientKeepsGenerationAtAnotherListener(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		first, kill := b.newManager()
 		c := &testClient{t: t, mgr: first, assignor: "custom"}
 		c.rebalance("a")
@@ -231,7 +213,7 @@ func TestClassicClientKeepsGenerationAtAnotherListener(t *testing.T) {
 }
 
 func TestClientLeadsOnlyWhileGroupHasNoSamsaConsumer(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		c := b.newClient("cooperative-sticky")
 		c.rebalance("a")
 		rejoin := func(leads bool) {
@@ -251,95 +233,6 @@ func TestClientLeadsOnlyWhileGroupHasNoSamsaConsumer(t *testing.T) {
 	})
 }
 
-// A cooperative client keeps reading while it fails over, so it must be able to commit until it has
-// released its partitions.
-func TestCooperativeClientFailsOverWithLegacyCoordinator(t *testing.T) {
-	withBroker(t, true, func(t *testing.T, b *testBroker) {
-		first, kill := b.newManager()
-		c := &testClient{t: t, mgr: first, assignor: "cooperative-sticky"}
-		c.rebalance("a")
-		kill()
-		c.mgr, _ = b.newManager()
-		require.Equal(t, errcode.RebalanceInProgress, c.heartbeat())
-		require.Zero(t, c.commit("a"))
-		require.Empty(t, c.rebalance("a", "a"))
-		require.Zero(t, c.commit("a"))
-		require.Equal(t, []string{"a"}, c.rebalance("a"))
-		require.Len(t, b.info().Members, 1)
-	})
-}
-
-func TestClientReplacesItsProxyAfterUpgrade(t *testing.T) {
-	withBroker(t, true, func(t *testing.T, b *testBroker) {
-		c := b.newClient("cooperative-sticky")
-		c.rebalance("a")
-		b.legacy.Store(false)
-		for _, leads := range []bool{false, true} {
-			require.Equal(t, errcode.RebalanceInProgress, c.heartbeat())
-			require.Zero(t, c.commit("a"))
-			require.Equal(t, []string{"a"}, c.rebalance("a", "a"))
-			require.Equal(t, leads, c.led)
-		}
-		time.Sleep(15 * time.Second)
-		require.Zero(t, c.heartbeat(), "the proxy has not removed the member")
-	})
-}
-
-func TestClientCommitsPartitionsFromALaterEpochAfterUpgrade(t *testing.T) {
-	withBroker(t, true, func(t *testing.T, b *testBroker) {
-		c := b.newClient("range")
-		c.rebalance("a")
-		c.rebalance("b")
-		var synced *kmsg.SyncGroupResponse
-		for range 2 { // the first releases a, and the second returns b
-			time.Sleep(5 * time.Second)
-			synced = c.mgr.SyncGroup(t.Context(), c, &kmsg.SyncGroupRequest{Group: "g", MemberID: c.id, Generation: c.generation})
-		}
-		require.Equal(t, "b", decodeAssignment(synced.MemberAssignment).Topics[0].Topic)
-		b.legacy.Store(false)
-		require.Zero(t, c.commit("b"))
-		require.Equal(t, errcode.IllegalGeneration, c.commit("a"))
-	})
-}
-
-func TestClientKeepsItsMemberAfterDowngrade(t *testing.T) {
-	withBroker(t, true, func(t *testing.T, b *testBroker) {
-		c := b.newClient("cooperative-sticky")
-		c.rebalance("a")
-		b.legacy.Store(false)
-		c.rebalance("a", "a")
-		c.rebalance("a", "a")
-		time.Sleep(15 * time.Second) // the proxy ends
-		require.Zero(t, c.heartbeat())
-
-		b.legacy.Store(true)
-		require.Equal(t, errcode.RebalanceInProgress, c.heartbeat())
-		require.Empty(t, c.rebalance("a", "a"))
-		require.Equal(t, []string{"a"}, c.rebalance("a"), "without waiting for a session to expire")
-		require.Len(t, b.info().Members, 1)
-	})
-}
-
-func TestListenerRunsClientAssignedGroupForLegacyCoordinator(t *testing.T) {
-	withBroker(t, true, func(t *testing.T, b *testBroker) {
-		c := b.newClient("custom")
-		require.Equal(t, []string{"a"}, c.rebalance("a"))
-		require.Zero(t, c.commit("a"))
-		require.Equal(t, classic.ProxyInstanceID, b.info().Members[0].InstanceID)
-
-		b.legacy.Store(false)
-		b.startSamsaConsumer()
-		require.Len(t, b.info().Members, 1, "an upgraded coordinator protects the group")
-		other, _ := b.newManager()
-		join := &kmsg.JoinGroupRequest{Group: "g", SessionTimeoutMillis: 20_000, ProtocolType: "x", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "x"}}}
-		require.Equal(t, errcode.CoordinatorLoadInProgress, other.JoinGroup(t.Context(), c, join).ErrorCode)
-		require.Zero(t, c.heartbeat())
-
-		time.Sleep(30 * time.Second) // the session expires, and the proxy leaves
-		require.Zero(t, other.JoinGroup(t.Context(), c, join).ErrorCode)
-	})
-}
-
 func FuzzAssignment(f *testing.F) {
 	f.Add(encodeAssignment([]classic.TopicPartitions{{Topic: "a", Partitions: []int32{1}}}, 1))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -351,7 +244,7 @@ func FuzzAssignment(f *testing.F) {
 
 // Otherwise the second consumer would wait for the first one's next heartbeat, which takes seconds.
 func TestConsumersThatStartTogetherShareFirstGeneration(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		c := b.newClient("range")
 		sub := kmsg.ConsumerMemberMetadata{Topics: []string{"a"}}
 		join := func(groupID string) *kmsg.JoinGroupResponse {
@@ -371,7 +264,7 @@ func TestConsumersThatStartTogetherShareFirstGeneration(t *testing.T) {
 
 // A client that times out repeats its join, so a slow response would keep it out of the group.
 func TestConsumerJoinWithoutPartitionsReturnsPromptly(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		join := kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicNames: []string{"a"}}
 		require.Equal(t, []string{"a"}, b.newClient("").consumerHeartbeat(join))
 		second := b.newClient("")

@@ -4,12 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
 )
 
 func TestStoppedGroupListsNewTopicsOfItsRegularExpression(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		b.joinPatternClients(1)
 		time.Sleep(5 * time.Minute) // the member expires
 		for _, name := range []string{"new-1", "other"} {

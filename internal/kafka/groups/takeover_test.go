@@ -4,13 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/samsalog/samsa"
 )
 
 func TestWaitingJoinSucceedsWhenSamsaConsumerArrives(t *testing.T) {
-	withBroker(t, false, func(t *testing.T, b *testBroker) {
+	withBroker(t, func(t *testing.T, b *testBroker) {
 		c := b.newClient("range")
 		require.NoError(t, b.client.Group("g").Reset(t.Context(), samsa.Start{}, "a")) // loads the coordinator
 		subscription := kmsg.ConsumerMemberMetadata{Topics: []string{"a"}}

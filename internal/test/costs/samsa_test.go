@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/multiproduce"
@@ -30,15 +31,12 @@ func (f *fixture) seen() log.Offset {
 }
 
 func fetchMetadata(f *fixture) {
-	f.expect(call(f, protocol.Metadata, partition.MetadataRequest{After: -1}).Topics)
+	f.expect(call(f, protocol.MetadataPoll, delta.NewView().Poll(0)).Image.Topics)
 }
 
 func pollMetadata(f *fixture) {
-	known := f.router.View.Image()
-	resp := call(f, protocol.Metadata, partition.MetadataRequest{
-		After: known.Offset, Controller: known.Controller, Cluster: known.Cluster, MaxWaitMs: 1,
-	})
-	f.expect(resp.Offset == known.Offset)
+	known, err := delta.NewView().Apply(call(f, protocol.MetadataPoll, delta.NewView().Poll(0)))
+	f.expect(err == nil && call(f, protocol.MetadataPoll, known.Poll(1)).Image.Offset == known.Head.Offset)
 }
 
 func queryBroker(f *fixture) {

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -238,7 +237,7 @@ func upgradeFrom(directory string, brokers []samsa.BrokerID) preparation {
 			if err := s.restartInTurn(ctx, brokers); err != nil {
 				return err
 			}
-			if level := s.level(); level > upgrade.LastQuickLevel && !finalizing {
+			if level := s.level(); level > partition.MinLevel && !finalizing {
 				s.t.Errorf("the level has risen to %d, which leaves no time for a rollback", level)
 			}
 			finalizing = true

@@ -19,7 +19,6 @@ import (
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
-	"github.com/samsalog/samsa/transport"
 )
 
 var (
@@ -193,45 +192,5 @@ func TestOtherReadersRespectAuthorize(t *testing.T) {
 		addReader(t, c.Client(), "payroll", "rides")
 		requireOtherReader(t, alice, "rides", hiddenReader)
 		requireOtherReader(t, alice, "wages", deniedTopic)
-	})
-}
-
-// A transportWithoutOtherReaders makes its broker reject FindOtherReaders, as an earlier release does.
-type transportWithoutOtherReaders struct{ transport.Transport }
-
-func (w transportWithoutOtherReaders) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
-	return w.Transport.Join(addr, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
-		if req.Kind == protocol.FindOtherReaders.Kind {
-			return transport.Frame{}, transport.ErrUnknownKind
-		}
-		return handler(ctx, from, req)
-	})
-}
-
-func TestOtherReadersOnAnEarlierReleaseNeedAllGroupsToBeVisible(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, network := t.Context(), transport.NewNetwork()
-		b, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: transportWithoutOtherReaders{network}, RequireACLs: true})
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = b.Close() })
-		admin, client := b.Client(), dialAnonymously(t, network)
-		allowDescribe := func(resource samsa.ResourceType, name string) {
-			require.NoError(t, admin.CreateACLs(ctx, samsa.ACL{Principal: "ANONYMOUS", Operation: samsa.ACLDescribe, Resource: resource, Name: name}))
-		}
-		require.NoError(t, admin.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
-		addReader(t, admin, "mail", "rides")
-		addReader(t, admin, "payroll", "rides")
-
-		_, err = findOtherReaders(t, client, "rides")
-		require.ErrorContains(t, err, "Describe on the cluster")
-		allowDescribe(samsa.ResourceCluster, "kafka-cluster")
-		_, err = findOtherReaders(t, client, "rides")
-		require.ErrorContains(t, err, "Describe on group")
-		allowDescribe(samsa.ResourceGroup, "*")
-		requireOtherReader(t, client, "rides", deniedTopic)
-		allowDescribe(samsa.ResourceTopic, "rides")
-		requireOtherReader(t, client, "rides", protocol.OtherReader{Found: true, Group: "payroll"})
-		require.NoError(t, admin.Group("payroll").Delete(ctx))
-		requireOtherReader(t, client, "rides", noReader)
 	})
 }

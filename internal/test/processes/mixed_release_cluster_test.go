@@ -14,37 +14,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
-	"github.com/samsalog/samsa/internal/test/overlay"
 	"github.com/samsalog/samsa/transport/tcp"
-	"github.com/stretchr/testify/require"
 )
 
-// The commits that this release must interoperate with.
 const (
-	latestRelease            = "cd7febd7"
-	releaseWithoutKeptTopics = "618462ac" // the last one without KeepUntilHandled
-	releaseWithoutKeyHistory = "4e0ae32a" // also without shared requests
-	releaseOfLevel13         = "c35e3280" // the last one without stamps on requests, and without late writes
-	releaseOfLevel12         = "cca44de4" // the last one without lookups by key
-	releaseOfLevel10         = "a5493e40" // the last one without deferred Joins and share groups
-	releaseWithoutACLs       = "9a519f60" // also without job control, state per key and repairs of the metadata log
-	previousRelease          = "c2f5cd0"  // the last one without transactions
+	previousRelease = "cd7febd7" // 0.9.0, the only one that may run beside this release
+	olderRelease    = "c35e3280" // its newest metadata level is 13
 )
-
-// raiseLevelEnv is an environment setting that makes a broker skip the 10-minute delay before it
-// raises the metadata level. The broker must be built with raiseLevelEdits.
-const raiseLevelEnv = "RAISE_LEVEL_AT_ONCE=1"
-
-// raiseLevelEdits patches the controller to honor raiseLevelEnv.
-var raiseLevelEdits = []overlay.Edit{
-	{File: "replica/control/level.go", Old: "import (", New: "import (\n\"os\""},
-	{
-		File: "replica/control/level.go", Old: "const metadataLevelUpgradeDelay = ",
-		New: `var metadataLevelUpgradeDelay = map[string]time.Duration{"": usualDelay}[os.Getenv("RAISE_LEVEL_AT_ONCE")]` + "\nconst usualDelay = ",
-	},
-}
 
 // mustRun runs a program in dir and returns its standard output. It fails the test if the program
 // fails.
@@ -58,39 +38,32 @@ func mustRun(t *testing.T, dir, program string, args ...string) []byte {
 	return out
 }
 
-// checkOutRelease extracts a release from the git history, and returns its source
-// directory and that of the working tree. It skips the test in a short run or if the history is
-// missing.
-func checkOutRelease(t *testing.T, commit string) (previous, current string) {
+// buildWithRelease builds a program of testdata against a commit, and returns its path. It skips the test in a
+// short run, or if the history is missing.
+func buildWithRelease(t *testing.T, commit, name string) string {
 	if sample.Of(2) < 2 {
 		t.Skip("it builds the previous release: set SAMSA_TESTS=full")
 	}
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run() != nil {
 		t.Skip("the git history with commit " + commit + " is not available")
 	}
-	current, err := filepath.Abs("../../..")
-	require.NoError(t, err)
-	archive := mustRun(t, current, "git", "archive", "--format=zip", "-0", commit)
+	archive := mustRun(t, "../../..", "git", "archive", "--format=zip", "-0", commit)
 	files, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
 	require.NoError(t, err)
-	previous = t.TempDir()
-	require.NoError(t, os.CopyFS(previous, files))
-	return previous, current
+	source, program := t.TempDir(), filepath.Join(t.TempDir(), "old")
+	require.NoError(t, os.CopyFS(source, files))
+	require.NoError(t, os.CopyFS(filepath.Join(source, name), os.DirFS(filepath.Join("testdata", name))))
+	mustRun(t, source, "go", "build", "-buildvcs=false", "-o", program, "./"+name)
+	return program
 }
 
-// releaseBinaries holds the paths of testdata/probe as built against the previous release (old) and
-// the working tree (new).
+// releaseBinaries holds the paths of a program as built against the previous release (old) and the working
+// tree (new).
 type releaseBinaries struct{ old, new string }
 
-func buildReleaseBinaries(t *testing.T, release string) releaseBinaries {
-	previous, current := checkOutRelease(t, release)
-	dir := t.TempDir()
-	p := releaseBinaries{old: filepath.Join(dir, "old"), new: filepath.Join(dir, "new")}
-	require.NoError(t, os.CopyFS(filepath.Join(previous, "probe"), os.DirFS("testdata/probe")))
-	mustRun(t, previous, "go", "build", "-buildvcs=false", "-o", p.old, "./probe")
-	edits, err := overlay.Write(dir, current, raiseLevelEdits)
-	require.NoError(t, err)
-	mustRun(t, ".", "go", "build", "-overlay", edits, "-o", p.new, "./testdata/probe")
+func buildReleaseBinaries(t *testing.T, name string) releaseBinaries {
+	p := releaseBinaries{old: buildWithRelease(t, previousRelease, name), new: filepath.Join(t.TempDir(), "new")}
+	mustRun(t, ".", "go", "build", "-o", p.new, "./testdata/"+name)
 	return p
 }
 
@@ -105,10 +78,9 @@ type mixedReleaseCluster struct {
 	logLines []string
 }
 
-// startMixedReleaseCluster starts one broker for each program, with env added to its environment. Brokers
-// 1 to voters form the metadata quorum. One extra address is reserved for a broker that joins
-// later.
-func startMixedReleaseCluster(t *testing.T, voters int, programs []string, env ...string) *mixedReleaseCluster {
+// startMixedReleaseCluster starts one broker for each program. Brokers 1 to voters form the metadata quorum.
+// One extra address is reserved for a broker that joins later.
+func startMixedReleaseCluster(t *testing.T, voters int, programs []string) *mixedReleaseCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	c := &mixedReleaseCluster{ctx: ctx}
 	c.cluster = newCluster(t, func(line string) {
@@ -124,7 +96,6 @@ func startMixedReleaseCluster(t *testing.T, voters int, programs []string, env .
 	c.addrs = freeAddrs(t, len(programs)+1)
 	c.beforeStart = func(_ int, cmd *exec.Cmd) {
 		cmd.Args = append(cmd.Args, "-voters", fmt.Sprint(voters))
-		cmd.Env = append(os.Environ(), env...)
 	}
 	for i, program := range programs {
 		c.startBroker(i+1, program)

@@ -12,15 +12,16 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
-	"github.com/stretchr/testify/require"
 )
 
-// Handlers of both releases take over each other's waiting records, which only the current release
-// keeps in a wait topic. No record may be lost or overtake another one of its key.
+// Handlers of both releases take over each other's waiting records. No record may be lost or overtake
+// another one of its key.
 func (p releaseBinaries) testMixedHandlers(t *testing.T) {
 	c := startMixedReleaseCluster(t, 1, []string{p.new})
 	// The cases mostly wait, so they run at the same time regardless of -parallel.
@@ -46,7 +47,7 @@ func (p releaseBinaries) testMixedHandlers(t *testing.T) {
 	}
 }
 
-// After a rollback, the handlers of the latest release run the waiting jobs whose records a trimmer has
+// After a rollback, the handlers of the previous release run the waiting jobs whose records a trimmer has
 // deleted, each once and in the order of its key.
 func (p releaseBinaries) testJobsWithoutRecords(t *testing.T) {
 	const perKey = 100
@@ -99,16 +100,10 @@ func newMixedGroup(t *testing.T, c *mixedReleaseCluster, name string, kill bool)
 // records, and receives new ones.
 func (g *mixedGroup) alternate(p releaseBinaries, perKey int) {
 	g.send(perKey)
-	for range 2 {
-		g.release(5)
-		stop := g.startWorker(p.old)
-		g.awaitReleased()
-		g.awaitCommits("the previous release's state", func(c window.Commit) bool { return c.Metadata != "" && c.Checkpoint == nil })
-		stop()
-
+	for _, program := range []string{p.old, p.new, p.old, p.new} {
 		g.send(1)
 		g.release(5)
-		stop = g.startWorker(p.new)
+		stop := g.startWorker(program)
 		g.awaitReleased()
 		g.await("the free keys", func() bool { return g.hasFinished("free", 0) })
 		g.awaitCommits("jobs in the wait topic", func(c window.Commit) bool { return c.Checkpoint != nil && c.Checkpoint.Waiting > perKey })
@@ -167,7 +162,11 @@ func (g *mixedGroup) release(n int) {
 
 // startWorker starts a worker process, and returns a function that ends it.
 func (g *mixedGroup) startWorker(program string) (stop func()) {
-	cmd, logs := g.startWorkerProcess(program)
+	var logs bytes.Buffer
+	cmd := exec.CommandContext(g.Context(), program, "worker", "-brokers", g.addrs[0], "-group", g.name, "-limit", filepath.Join(g.dir, "limit"))
+	cmd.Stdout, cmd.Stderr = g.results, &logs
+	require.NoError(g, cmd.Start())
+	g.Cleanup(func() { _ = cmd.Wait() })
 	return func() {
 		if g.kill {
 			require.NoError(g, cmd.Process.Kill())
@@ -175,20 +174,11 @@ func (g *mixedGroup) startWorker(program string) (stop func()) {
 			g.evictMember(filepath.Base(program))
 		} else {
 			require.NoError(g, cmd.Process.Signal(syscall.SIGTERM))
-			require.NoError(g, cmd.Wait(), "%s", logs)
+			require.NoError(g, cmd.Wait(), "%s", &logs)
 		}
 		require.NotContains(g, logs.String(), "ERROR")
 		require.NotContains(g, logs.String(), "foreign records in a wait topic")
 	}
-}
-
-func (g *mixedGroup) startWorkerProcess(program string) (*exec.Cmd, *bytes.Buffer) {
-	var logs bytes.Buffer
-	cmd := exec.CommandContext(g.Context(), program, "worker", "-brokers", g.addrs[0], "-group", g.name, "-limit", filepath.Join(g.dir, "limit"))
-	cmd.Stdout, cmd.Stderr = g.results, &logs
-	require.NoError(g, cmd.Start())
-	g.Cleanup(func() { _ = cmd.Wait() })
-	return cmd, &logs
 }
 
 // evictMember saves the wait for a killed worker's session to expire.

@@ -3,13 +3,10 @@ package processes
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,7 +18,7 @@ import (
 	"github.com/samsalog/samsa/service/jobs"
 )
 
-// A worker of the latest release takes over jobs in format 16. None can be canceled while it is a member.
+// A worker of the previous release takes over retrying jobs, and one is canceled while both releases are members.
 func (p releaseBinaries) testJobControl(t *testing.T) {
 	const perKey = 200 // enough to need the wait topic
 	g := newMixedGroup(t, startMixedReleaseCluster(t, 1, []string{p.new}), "jobs", false)
@@ -41,14 +38,9 @@ func (p releaseBinaries) testJobControl(t *testing.T) {
 	last := g.awaitRetry(strconv.Itoa(perKey - 1))
 	stopNew := g.startWorker(p.new)
 	g.await("both members", func() bool { return len(g.info().Members) == 2 })
-	_, err := jobs.Cancel(t.Context(), g.client, g.name, last.Ref)
-	require.ErrorIs(t, err, samsa.ErrUnsupported)
-	_, err = jobs.RunNow(t.Context(), g.client, g.name, last.Ref)
-	require.ErrorIs(t, err, samsa.ErrUnsupported)
-	stopOld()
-
-	_, err = jobs.Cancel(t.Context(), g.client, g.name, last.Ref) // an attempt may be running
+	_, err := jobs.Cancel(t.Context(), g.client, g.name, last.Ref) // an attempt may be running
 	require.NoError(t, err)
+	stopOld()
 	stopNew()
 	g.sent[string(last.Record.Key)]--
 
@@ -57,41 +49,6 @@ func (p releaseBinaries) testJobControl(t *testing.T) {
 	g.awaitCommits("all records", func(c window.Commit) bool { return c.Offset == (heldKeysPerPartition+1)*perKey })
 	stopOld()
 	require.Zero(t, g.requireAllInOrder())
-}
-
-// Handlers with state pause while a worker of the latest release is a member.
-func (p releaseBinaries) testKeyState(t *testing.T) {
-	const perKey = 3
-	g := newMixedGroup(t, startMixedReleaseCluster(t, 1, []string{p.new}), "state", false)
-	require.NoError(t, g.client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "counts", Partitions: mixedPartitions, Compact: true}))
-	g.release(0)
-	stopOld := g.startWorker(p.old)
-	g.await("the old member", func() bool { return len(g.info().Members) == 1 })
-	g.send(perKey)
-
-	var refused, called atomic.Bool
-	var counts sync.Map
-	defer g.startMember(func(ctx context.Context, cfg handle.Config) error {
-		cfg.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			refused.CompareAndSwap(false, strings.Contains(a.Value.String(), "earlier release"))
-			return a
-		}}))
-		return handle.RunState(ctx, g.client, cfg, samsa.JSON[int](g.name), samsa.JSON[int]("counts"), func(ctx context.Context, _ int, count *int) error {
-			called.Store(true)
-			*count++
-			rec, _ := handle.Current(ctx)
-			counts.Store(string(rec.Key), *count)
-			return nil
-		})
-	})()
-	g.await("the refusal", refused.Load)
-	require.False(t, called.Load())
-	stopOld()
-	for key := range g.sent {
-		if strings.HasPrefix(key, "held") { // the old member has finished none of these
-			g.await("the count of "+key, func() bool { n, _ := counts.Load(key); return n == perKey })
-		}
-	}
 }
 
 // startMember runs handlers of this release in the test's process.

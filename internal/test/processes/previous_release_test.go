@@ -12,57 +12,41 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
 )
 
-// TestPreviousReleaseInteroperatesWithThisOne checks compatibility with a real build of the previous release, which is made
-// from the git history.
 func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
-	p := buildReleaseBinaries(t, previousRelease)
-	t.Run("SharesDirectoryUntilLevelRises", p.testSharedDirectory)
+	p := buildReleaseBinaries(t, "probe")
+	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
+	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
+	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
 	t.Run("CannotJoinNewCluster", p.testCannotJoinNewCluster)
-	t.Run("BlocksLevelRaise", p.testBlocksLevelRaise)
 	t.Run("ReplicatesInMixedCluster", p.testMixedClusterReplication)
 	t.Run("SharesWaitingRecords", p.testMixedHandlers)
-	t.Run("ReadsOnlyCommittedRecords", p.testReadsOnlyCommittedRecords)
-}
-
-func TestLatestReleaseInteroperatesWithThisOne(t *testing.T) {
-	p := buildReleaseBinaries(t, latestRelease)
-	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
-	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
-	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
 	t.Run("RunsJobsWithoutRecords", p.testJobsWithoutRecords)
+	t.Run("SharesJobControl", p.testJobControl)
+	t.Run("CannotBeSkipped", p.testCannotBeSkipped)
 }
 
-func TestReleaseWithoutKeptTopicsInteroperatesWithThisOne(t *testing.T) {
-	buildReleaseBinaries(t, releaseWithoutKeptTopics).testSharedCluster(t)
+// A broker that skips the previous release exits, and can return to its former one.
+func (p releaseBinaries) testCannotBeSkipped(t *testing.T) {
+	older := buildWithRelease(t, olderRelease, "probe")
+	c := startMixedReleaseCluster(t, 3, []string{older, older, older})
+	c.runApplication(older)
+	c.restart(3, older, func(id int) {
+		c.shutDownBroker(id)
+		c.requireStartFailsUnmodified(id, p.new, "upgrade the cluster to 0.9.0 first")
+	})
+	c.transferAllLeaders(3)
+	c.runApplication(older)
+	require.EqualValues(t, partition.MinLevel-1, unexported.Router(c.client).MetadataLevel())
 }
 
-func TestReleaseWithoutKeyHistoryInteroperatesWithThisOne(t *testing.T) {
-	p := buildReleaseBinaries(t, releaseWithoutKeyHistory)
-	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
-	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
-	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
-	t.Run("BlocksKeyHistory", p.testKeyHistory)
-}
-
-// The earlier controller would create the topic without the setting. Its clients ignore the setting.
-func (p releaseBinaries) testKeyHistory(t *testing.T) {
-	c := startMixedReleaseCluster(t, 1, []string{p.old})
-	cfg := samsa.TopicConfig{Name: "events", KeyHistory: true}
-	require.ErrorIs(t, c.client.CreateTopic(c.ctx, cfg), samsa.ErrUnsupported)
-	c.restart(1, p.new, c.shutDownBroker)
-	require.ErrorIs(t, c.client.CreateTopic(c.ctx, cfg), samsa.ErrUnsupported)
-	require.NoError(t, c.client.FinalizeUpgrade(c.ctx))
-	require.NoError(t, c.client.CreateTopic(c.ctx, cfg))
-	c.runApplication(p.old, p.new)
-}
-
-// No send notices an upgrade or a rollback, even if the earlier release rejects shared requests.
+// No send notices an upgrade or a rollback.
 func (p releaseBinaries) testConcurrentSenders(t *testing.T) {
 	c := startMixedReleaseCluster(t, 1, []string{p.old})
 	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "t", Partitions: 16}))
@@ -79,7 +63,7 @@ func (p releaseBinaries) testConcurrentSenders(t *testing.T) {
 	require.Empty(t, c.logsContaining(" ERROR "))
 }
 
-// The earlier release starts after a kill that has left acknowledged records only in the journal.
+// The previous release starts after a kill that has left acknowledged records only in the journal.
 func (p releaseBinaries) testRecoversUnwrittenSegments(t *testing.T) {
 	c := startMixedReleaseCluster(t, 1, []string{p.old})
 	c.restart(1, p.new, c.shutDownBroker)
@@ -111,29 +95,6 @@ func (p releaseBinaries) testRecoversUnwrittenSegments(t *testing.T) {
 	}
 }
 
-func TestReleaseOfLevel13InteroperatesWithThisOne(t *testing.T) {
-	p := buildReleaseBinaries(t, releaseOfLevel13)
-	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
-	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
-}
-
-func TestReleaseOfLevel12InteroperatesWithThisOne(t *testing.T) {
-	buildReleaseBinaries(t, releaseOfLevel12).testSharedCluster(t)
-}
-
-func TestReleaseOfLevel10InteroperatesWithThisOne(t *testing.T) {
-	buildReleaseBinaries(t, releaseOfLevel10).testSharedCluster(t)
-}
-
-func TestReleaseWithoutACLsInteroperatesWithThisOne(t *testing.T) {
-	p := buildReleaseBinaries(t, releaseWithoutACLs)
-	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
-	t.Run("BlocksJobControl", p.testJobControl)
-	t.Run("BlocksKeyState", p.testKeyState)
-	t.Run("BlocksACLs", p.testACLs)
-	t.Run("KeepsRecordsOfHiddenTopics", p.testHiddenTopics)
-}
-
 // Each release coordinates the groups that the other has stored, and serves its clients.
 func (p releaseBinaries) testSharedCluster(t *testing.T) {
 	c := startMixedReleaseCluster(t, 3, []string{p.old, p.old, p.old})
@@ -145,101 +106,22 @@ func (p releaseBinaries) testSharedCluster(t *testing.T) {
 	}
 }
 
-// levelRaisedLogs returns the lines in which the controller has raised the metadata level beyond
-// those that the previous release reads.
-func (c *mixedReleaseCluster) levelRaisedLogs() (lines []string) {
-	for level := partition.LevelOfCleanupSettings; level <= partition.NewestLevel; level++ {
-		lines = append(lines, c.logsContaining(fmt.Sprint("level=", level))...)
-	}
-	return lines
-}
-
-// A single broker can switch between the two releases on the same data directory until a new topic
-// setting raises the metadata level. After that, the previous release refuses to start.
-func (p releaseBinaries) testSharedDirectory(t *testing.T) {
-	c := startMixedReleaseCluster(t, 1, []string{p.old})
-	c.runApplication(p.old, p.new)
-	c.requireNewSettingsRejected("the controller runs an earlier release")
-	c.requireTransactionsUnsupported()
-	trimmed := c.newTrimmedTopic(1)
-	for _, stop := range []func(int){c.shutDownBroker, c.kill} {
-		c.restart(1, p.new, stop)
-		c.runApplication(p.old, p.new)
-		trimmed.appendAndDelete()
-		c.restart(1, p.old, stop)
-		c.runApplication(p.old)
-		trimmed.checkLogStart()
-	}
-	require.Empty(t, c.levelRaisedLogs())
-
-	c.restart(1, p.new, c.shutDownBroker)
-	require.NoError(t, c.client.AlterTopic(c.ctx, samsa.TopicConfig{Name: "events", SegmentAge: time.Hour}))
-	trimmed.exactStart = true
-	for _, stop := range []func(int){c.kill, c.shutDownBroker} {
-		trimmed.appendAndDelete()
-		c.restart(1, p.new, func(id int) { stop(id); c.requireStartFailsUnmodified(id, p.old) })
-		c.runApplication(p.old, p.new)
-		trimmed.checkLogStart()
-	}
-	c.requireUnreplayedJournalRejected(p)
-	info, err := c.client.Topic("events").Info(c.ctx)
-	require.NoError(t, err)
-	require.Equal(t, time.Hour, info.Config.SegmentAge, "an old client's AlterTopic keeps the settings that it does not know")
-	require.Empty(t, c.logsContaining(" ERROR "))
-}
-
-// requireUnreplayedJournalRejected kills broker 1 while it uses its journal. The previous release
-// must reject the logs, whose segments it would take for complete.
-func (c *mixedReleaseCluster) requireUnreplayedJournalRejected(p releaseBinaries) {
-	require.NoError(c, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "busy", Partitions: 2}))
-	producer, err := c.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
-	require.NoError(c, err)
-	dir, sent := filepath.Join(c.dir, "data1"), 0
-	c.await("a journal", func() bool {
-		sent++
-		_, err := producer.Send(c.ctx, samsa.Record{Topic: "busy", Partition: samsa.PartitionID(sent % 2)})
-		require.NoError(c, err)
-		slots, _ := os.ReadFile(filepath.Join(dir, "busy-0", "flushed"))
-		return len(slots) > 5 && slots[5] == 2 // the version
-	})
-	require.NoError(c, producer.Close())
-	c.restart(1, p.new, func(id int) {
-		c.kill(id)
-		require.Contains(c, c.requireStartFails(id, p.old), "flushed: log: written by a newer release")
-	})
-}
-
-// A cluster that starts on the current release raises the metadata level without delay, so a broker
-// of the previous release cannot join it.
+// A cluster that starts on the current release has the newest metadata level, so a broker of the
+// previous release cannot join it.
 func (p releaseBinaries) testCannotJoinNewCluster(t *testing.T) {
 	c := startMixedReleaseCluster(t, 3, []string{p.new, p.new, p.new})
-	c.awaitLevelRaised()
 	c.runApplication(p.old, p.new)
-	c.restart(3, p.new, func(id int) { c.shutDownBroker(id); c.requireStartFailsUnmodified(id, p.old) })
-	c.requireStartFails(4, p.old) // broker 4 has an empty data directory
-	c.runApplication(p.old)
-}
-
-// The metadata level must not rise while a broker runs the previous release. Broker 1 is the only
-// voter, so upgrading it guarantees that the controller runs the current release.
-func (p releaseBinaries) testBlocksLevelRaise(t *testing.T) {
-	c := startMixedReleaseCluster(t, 1, []string{p.old, p.old}, raiseLevelEnv)
-	c.restart(1, p.new, c.shutDownBroker)
-	c.runApplication(p.new, p.old)
-	c.requireNewSettingsRejected("broker 2 runs an earlier release")
-	c.requireTransactionsUnsupported()
-	require.Empty(t, c.levelRaisedLogs())
-	c.restart(2, p.new, c.shutDownBroker)
-	c.awaitLevelRaised()
-	c.runApplication(p.new)
-	c.restart(2, p.new, func(id int) { c.shutDownBroker(id); c.requireStartFailsUnmodified(id, p.old) })
+	c.restart(3, p.new, func(id int) { c.shutDownBroker(id); c.requireStartFailsUnmodified(id, p.old, "newer release") })
+	c.requireStartFails(4, p.old, "newer release") // broker 4 has an empty data directory
 	c.runApplication(p.old)
 }
 
 // Each release must be able to lead and to follow the other, without losing acknowledged records.
 func (p releaseBinaries) testMixedClusterReplication(t *testing.T) {
 	programs := []string{p.new, p.old, p.new}
-	c := startMixedReleaseCluster(t, 3, programs)
+	c := startMixedReleaseCluster(t, 3, []string{p.old, p.old, p.old})
+	c.restart(1, p.new, c.shutDownBroker)
+	c.restart(3, p.new, c.shutDownBroker)
 	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "t", Partitions: 6, Replicas: 3}))
 	ctx, cancel := context.WithCancel(c.ctx)
 	w := &workload{cluster: c.cluster, stop: make(chan struct{})}
@@ -251,8 +133,6 @@ func (p releaseBinaries) testMixedClusterReplication(t *testing.T) {
 		c.transferAllLeaders(leader)
 		w.awaitProgress()
 		c.runApplication(p.old, p.new)
-		c.requireNewSettingsRejected("runs an earlier release")
-		c.requireTransactionsUnsupported()
 
 		// The other broker replicates a deletion as a follower, and then becomes the leader.
 		trimmed.appendAndDelete()
@@ -285,7 +165,7 @@ func (p releaseBinaries) testMixedClusterReplication(t *testing.T) {
 		}
 		require.Equal(t, w.acked.Load(), stored, "broker %d", id)
 	}
-	require.Empty(t, c.levelRaisedLogs())
+	require.EqualValues(t, partition.MinLevel, unexported.Router(c.client).MetadataLevel())
 	require.Empty(t, c.logsContaining("damage"))
 	t.Logf("%d records acknowledged, 0 lost", w.acked.Load())
 }
@@ -302,28 +182,9 @@ func (c *mixedReleaseCluster) transferAllLeaders(id int) {
 	}
 }
 
-func (c *mixedReleaseCluster) awaitLevelRaised() {
-	c.await("the level to rise", func() bool { return len(c.levelRaisedLogs()) > 0 })
-}
-
-// requireNewSettingsRejected checks that every topic setting unknown to the previous release is
-// rejected with an error containing wantErr, instead of being applied or silently dropped.
-func (c *mixedReleaseCluster) requireNewSettingsRejected(wantErr string) {
-	for _, cfg := range []samsa.TopicConfig{
-		{SegmentAge: time.Hour}, {MinCompactionLag: time.Hour}, {MaxCompactionLag: time.Hour}, {TombstoneRetention: time.Hour}, {CompactAndDelete: true},
-	} {
-		cfg.Name, cfg.Compact = "refused", true
-		require.ErrorContains(c, c.client.CreateTopic(c.ctx, cfg), wantErr)
-		require.ErrorContains(c, c.client.EnsureTopic(c.ctx, cfg), wantErr)
-		cfg.Name = "table"
-		require.ErrorContains(c, c.client.AlterTopic(c.ctx, cfg), wantErr)
-	}
-	require.NotContains(c, unexported.KnownTopics(c.client), "refused")
-}
-
 // requireStartFails checks that program exits on its own when started as the given broker, with an
-// error that tells the operator to run a newer release. It returns that error.
-func (c *mixedReleaseCluster) requireStartFails(id int, program string) string {
+// error that has the remedy.
+func (c *mixedReleaseCluster) requireStartFails(id int, program, remedy string) {
 	ctx, cancel := context.WithTimeout(c.ctx, time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, c.brokerArgs(id)...)
@@ -332,14 +193,13 @@ func (c *mixedReleaseCluster) requireStartFails(id int, program string) string {
 	out, _ := cmd.CombinedOutput()
 	require.Equal(c, 1, cmd.ProcessState.ExitCode(), "%s", out)
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
-	require.Contains(c, lines[len(lines)-1], "newer release", "%s", out)
+	require.Contains(c, lines[len(lines)-1], remedy, "%s", out)
 	c.Logf("broker %d refused after %v: %s", id, time.Since(began).Round(time.Millisecond), lines[len(lines)-1])
-	return lines[len(lines)-1]
 }
 
 // requireStartFailsUnmodified is like requireStartFails, and also checks that the attempt does not
 // modify any partition's files.
-func (c *mixedReleaseCluster) requireStartFailsUnmodified(id int, program string) {
+func (c *mixedReleaseCluster) requireStartFailsUnmodified(id int, program, remedy string) {
 	checksums := func() map[string]uint32 {
 		dir := os.DirFS(filepath.Join(c.dir, fmt.Sprint("data", id)))
 		names, err := fs.Glob(dir, "*-[0-9]*/*")
@@ -354,7 +214,7 @@ func (c *mixedReleaseCluster) requireStartFailsUnmodified(id int, program string
 		return sums
 	}
 	before := checksums()
-	c.requireStartFails(id, program)
+	c.requireStartFails(id, program, remedy)
 	require.Equal(c, before, checksums())
 }
 
@@ -362,9 +222,8 @@ func (c *mixedReleaseCluster) requireStartFailsUnmodified(id int, program string
 // of a batch.
 type trimmedTopic struct {
 	*mixedReleaseCluster
-	producer   *samsa.Producer
-	end        samsa.Offset
-	exactStart bool // the metadata level has risen, so deletion must not round down to a batch
+	producer *samsa.Producer
+	end      samsa.Offset
 }
 
 func (c *mixedReleaseCluster) newTrimmedTopic(replicas int) *trimmedTopic {
@@ -388,16 +247,12 @@ func (t *trimmedTopic) appendAndDelete() {
 	t.checkLogStart()
 }
 
-// checkLogStart verifies the partition's start offset and contents. The previous release deletes only whole
-// batches, so unless exactStart is set, the log may start at the beginning of the last batch.
+// checkLogStart verifies the partition's start offset and contents.
 func (t *trimmedTopic) checkLogStart() {
 	p := t.client.Topic("trimmed").Partition(0)
 	info, err := p.Info(t.ctx)
 	require.NoError(t, err)
-	require.Contains(t, []samsa.Offset{t.end - 10, t.end - 5}, info.Start)
-	if t.exactStart {
-		require.Equal(t, t.end-5, info.Start)
-	}
+	require.Equal(t, t.end-5, info.Start)
 	require.Empty(t, info.Damage)
 	next := info.Start
 	for rec, err := range p.Range(t.ctx, next, -1) {

@@ -20,24 +20,18 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// releaseWithoutKeyIndex is the last one whose owners of a state load all its keys.
-const releaseWithoutKeyIndex = "cca44de4"
-
 // Three instances of testdata/totals are upgraded, rolled back, upgraded again and finalized, while payments arrive.
-func TestStateOfEarlierReleaseUpgradesUnderTraffic(t *testing.T) {
-	previous, _ := checkOutRelease(t, releaseWithoutKeyIndex)
-	dir := t.TempDir()
-	p := releaseBinaries{old: filepath.Join(dir, "old"), new: filepath.Join(dir, "new")}
-	require.NoError(t, os.CopyFS(filepath.Join(previous, "totals"), os.DirFS("testdata/totals")))
-	mustRun(t, previous, "go", "build", "-buildvcs=false", "-o", p.old, "./totals")
-	mustRun(t, ".", "go", "build", "-o", p.new, "./testdata/totals")
-
-	s := startTotalsService(t, p.old)
+// Their cluster is still in the week after its last upgrade, so it begins below partition.MinLevel.
+func TestPreviousReleaseRollsForwardAndBackUnderTraffic(t *testing.T) {
+	p := buildReleaseBinaries(t, "totals")
+	s := startTotalsService(t, buildWithRelease(t, olderRelease, "probe"), p.old)
+	router := unexported.Router(s.client)
 	active, dormant := newAccounts("active", 3), newAccounts("dormant", 3)
 	require.NoError(t, s.pay(dormant))
 	stopTraffic := s.payContinuously(active)
 	defer stopTraffic()
-	s.requireProgress("the earlier release", active, dormant)
+	s.requireProgress("the previous release", active, dormant)
+	require.EqualValues(t, partition.MinLevel-1, router.MetadataLevel())
 
 	for _, program := range []string{p.new, p.old, p.new} {
 		s.restartInstance(1, program, s.shutDownBroker)
@@ -45,13 +39,11 @@ func TestStateOfEarlierReleaseUpgradesUnderTraffic(t *testing.T) {
 		s.restartInstance(2, program, s.shutDownBroker)
 		s.restartInstance(3, program, s.shutDownBroker)
 		s.requireProgress("all instances are "+filepath.Base(program), active)
-		require.Empty(t, s.indexPaths("data*", "*", "keys"))
+		require.EqualValues(t, partition.MinLevel, router.MetadataLevel())
 	}
-	router := unexported.Router(s.client)
-	require.EqualValues(t, partition.LevelOfKeyIndex-1, router.MetadataLevel())
 
 	require.NoError(t, s.client.FinalizeUpgrade(s.ctx))
-	s.await("the new level", router.HasKeyIndex)
+	s.await("the new level", func() bool { return router.MetadataLevel() == partition.NewestLevel })
 	s.requireProgress("finalized", active, dormant)
 	s.restartInstance(1, p.new, s.shutDownBroker)
 	s.requireProgress("restarted", active)
@@ -63,7 +55,7 @@ func TestStateOfEarlierReleaseUpgradesUnderTraffic(t *testing.T) {
 		}
 	}
 	s.restartInstance(2, p.new, s.kill)
-	require.NoError(t, s.pay(dormant)) // their owners must look up values that the earlier release has written
+	require.NoError(t, s.pay(dormant)) // their owners must look up values that the previous release has written
 	s.requireProgress("killed", active, dormant)
 
 	stopTraffic()
@@ -83,8 +75,13 @@ type totalsService struct {
 	started  time.Time
 }
 
-func startTotalsService(t *testing.T, program string) *totalsService {
-	s := &totalsService{mixedReleaseCluster: startMixedReleaseCluster(t, 3, []string{program, program, program}), started: time.Now()}
+// startTotalsService runs program on a cluster that founder has created.
+func startTotalsService(t *testing.T, founder, program string) *totalsService {
+	s := &totalsService{mixedReleaseCluster: startMixedReleaseCluster(t, 3, []string{founder, founder, founder}), started: time.Now()}
+	s.await("the founder's level", func() bool { return unexported.Router(s.client).MetadataLevel() == partition.MinLevel-1 })
+	for id := 1; id <= 3; id++ {
+		s.restart(id, program, s.shutDownBroker)
+	}
 	s.await("the topic of payments", func() bool { return slices.Contains(unexported.KnownTopics(s.client), "payments") })
 	var err error
 	s.producer, err = s.client.NewProducer(samsa.ProducerConfig{})

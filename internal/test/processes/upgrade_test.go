@@ -10,12 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/internal/test/overlay"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 // nextReleaseEdits turns the working tree into a simulated future release. That release has a
@@ -23,6 +25,8 @@ import (
 // brokers and voters send over the network.
 var nextReleaseEdits = []overlay.Edit{
 	{File: "partition/level.go", Old: fmt.Sprint("const NewestLevel = ", partition.NewestLevel), New: fmt.Sprint("const NewestLevel = ", partition.NewestLevel+1)},
+	{File: "partition/level.go", Old: fmt.Sprint("const MinLevel = ", partition.MinLevel), New: fmt.Sprint("const MinLevel = ", partition.NewestLevel)},
+	{File: "internal/base/upgrade/upgrade.go", Old: fmt.Sprint("Release = ", upgrade.Release), New: fmt.Sprint("Release = ", upgrade.Release+1)},
 	{File: "transport/wire/encode.go", Old: "func NewWriter(", New: `func AddUnknownField(b []byte) []byte {
 	w := NewWriter(slices.Clone(b))
 	w.Field(60_000, func(w *Writer) { w.String("new") })
@@ -130,7 +134,6 @@ func TestNextReleaseLeavesAWeekForARollback(t *testing.T) {
 	for _, b := range brokers {
 		require.NoError(t, b.Ready(t.Context()))
 	}
-	require.NoError(t, brokers[0].Client().FinalizeUpgrade(t.Context()))
 	for _, b := range brokers {
 		require.NoError(t, b.Close())
 	}

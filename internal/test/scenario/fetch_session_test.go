@@ -8,13 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 // allPartitions lists the given number of partitions of a topic. Callers pass enough of them for
@@ -78,7 +79,7 @@ type noFetchSessionsTransport struct {
 
 func (tr *noFetchSessionsTransport) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
 	return tr.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
-		if f.Kind == cluster.KindReadSession {
+		if f.Kind == protocol.ReadSession.Kind {
 			if tr.sessionFetches.Add(1); !tr.upgraded.Load() {
 				return transport.Frame{}, transport.ErrUnknownKind
 			}

@@ -14,8 +14,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// The voters 4 and 5 join late, so the topic is created before the cluster has the newest metadata
-// level. Broker 6 has no vote.
+// The voters 4 and 5 join late. Broker 6 has no vote.
 func TestNewClusterThatIsKilledIsNotTakenForAnUpgradedOne(t *testing.T) {
 	for _, runs := range []time.Duration{0, 10 * time.Second} {
 		t.Run(fmt.Sprint("killed after ", runs), func(t *testing.T) {
@@ -37,7 +36,7 @@ func TestNewClusterThatIsKilledIsNotTakenForAnUpgradedOne(t *testing.T) {
 				s.start(1, 2, 3, 6)
 				require.NoError(t, s.client(1).CreateTopic(n.ctx, samsa.TopicConfig{Name: "orders", Partitions: 4, Replicas: 4}))
 				s.mustSend(s.client(1), "tea")
-				require.EqualValues(t, partition.LevelOfKeyHash, routerView(s.client(1)).MetadataLevel())
+				require.EqualValues(t, partition.NewestLevel, routerView(s.client(1)).MetadataLevel())
 				endFault4()
 				endFault5()
 				time.Sleep(runs)

@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
-	"github.com/samsalog/samsa/partition"
 )
 
 // The original checks no stamps here, like an earlier release on which staging tries an upgrade.
@@ -161,11 +161,11 @@ func TestCopyDrainsBrokerWhoseAddressItWithholds(t *testing.T) {
 		link, err := n.Network.Join("", nil)
 		require.NoError(t, err)
 		defer link.Close()
-		resp, err := link.Call(n.ctx, "staging-1", protocol.Metadata.RequestFrame(partition.MetadataRequest{After: -1}))
+		resp, err := link.Call(n.ctx, "staging-1", protocol.MetadataPoll.RequestFrame(delta.NewView().Poll(0)))
 		require.NoError(t, err)
-		image, err := protocol.Metadata.DecodeResponse(resp.Head)
+		update, err := protocol.MetadataPoll.DecodeResponse(resp.Head)
 		require.NoError(t, err)
-		require.Equal(t, identity.WithheldAddr, image.Brokers[3].Addr, "a client of an earlier release plans nothing without one")
+		require.Equal(t, identity.WithheldAddr, update.Image.Brokers[3].Addr)
 		require.NoError(t, staging.client(1).Drain(n.ctx, 4, samsa.ResizeConfig{}))
 	})
 }

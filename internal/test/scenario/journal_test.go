@@ -7,12 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
-	"github.com/stretchr/testify/require"
 )
 
 // loadUntilJournalsAreUsed returns the acknowledged records of a load that has put records into
@@ -69,7 +70,7 @@ func hasJournal(disk log.FS) bool {
 	return journal.IDs(names) != nil
 }
 
-func TestJournalWaitsForMetadataLevelAndIsRemovedWhenIdle(t *testing.T) {
+func TestJournalIsRemovedWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := rareHeartbeatConfig
 		cfg.FS = logtest.NewDisk(unzipToMemFS(t, "testdata/stored/version-4-stopped.zip"))
@@ -77,9 +78,6 @@ func TestJournalWaitsForMetadataLevelAndIsRemovedWhenIdle(t *testing.T) {
 		require.NoError(t, err)
 		defer broker.Close()
 		writeInTurn(t, broker, "early")
-		require.False(t, hasJournal(cfg.FS), "a rollback must work even after a crash")
-		time.Sleep(11 * time.Minute)
-		writeInTurn(t, broker, "late")
 		require.True(t, hasJournal(cfg.FS))
 		time.Sleep(62 * time.Second)
 		require.False(t, hasJournal(cfg.FS))

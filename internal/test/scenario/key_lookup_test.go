@@ -251,26 +251,3 @@ func TestKeyLookupScansWhileAFullDiskPreventsTheIndex(t *testing.T) {
 		require.Equal(t, 4000, k.requireValues(0, 4000, hundredBytes))
 	})
 }
-
-func TestKeyIndexWaitsForItsMetadataLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, disk := t.Context(), unzipToMemFS(t, "testdata/stored/version-17-stopped.zip")
-		broker, err := samsa.Open(ctx, samsa.Config{FS: disk})
-		require.NoError(t, err)
-		defer broker.Close()
-		k := newKeyedTopic(ctx, t, broker.Client(), "totals", true)
-		k.write(0, 2000, hundredBytes)
-		short, cancel := context.WithTimeout(ctx, 15*time.Second)
-		defer cancel()
-		_, err = k.lookUp(short, 0, 1, 0)
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.False(t, unexported.Router(k.client).HasKeyIndex())
-		require.Empty(t, k.indexFiles(disk))
-
-		time.Sleep(time.Hour)
-		require.NoError(t, k.client.FinalizeUpgrade(ctx))
-		time.Sleep(11 * time.Second)
-		require.NotEmpty(t, k.indexFiles(disk), "without any write or lookup")
-		require.Equal(t, 2000, k.requireValues(0, 2000, hundredBytes))
-	})
-}

@@ -8,14 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/samsatest"
-	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/wire"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/samsatest"
 )
 
 // groupReader is a running consumer of group "g" that counts the changes to its assignment.
@@ -149,120 +145,5 @@ func TestDuplicateInstanceIDIsRejected(t *testing.T) {
 		require.NoError(t, second.Close())
 		require.Len(t, first.Assigned(), 1)
 		require.EqualValues(t, 1, first.assignmentChanges.Load())
-	})
-}
-
-// noStaticMembersTransport makes a broker behave like a release without static membership, by
-// rejecting heartbeats that use it.
-type noStaticMembersTransport struct {
-	transport.Transport
-	rejectedRequests atomic.Int32
-}
-
-func (tr *noStaticMembersTransport) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
-	return tr.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
-		if f.Kind == cluster.KindGroupHeartbeat {
-			if req, err := group.DecodeHeartbeatRequest(f.Head); err == nil && (req.Instance != "" || req.Epoch < group.Leave) {
-				tr.rejectedRequests.Add(1)
-				var w wire.Writer
-				(&group.HeartbeatResponse{Code: partition.Unsupported}).Encode(&w)
-				return transport.Frame{Kind: f.Kind, Head: w.Bytes()}, nil
-			}
-		}
-		return handler(ctx, from, f)
-	})
-}
-
-// During an upgrade, a broker of the previous release may coordinate the group. A consumer with an
-// instance ID then joins as a dynamic member.
-func TestStaticMemberJoinsDynamicallyOnOlderBroker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		network := transport.NewNetwork()
-		link := &noStaticMembersTransport{Transport: network}
-		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: link})
-		require.NoError(t, err)
-		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
-		require.NoError(t, err)
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-		for range 2 {
-			began := time.Now()
-			r := startGroupReader(ctx, t, client, samsa.ConsumerConfig{InstanceID: "a"})
-			for len(r.Assigned()) == 0 {
-				time.Sleep(time.Millisecond)
-			}
-			require.Less(t, time.Since(began), time.Second)
-			require.NoError(t, r.Close())
-		}
-		require.EqualValues(t, 2, link.rejectedRequests.Load())
-		require.NoError(t, client.Close())
-		require.NoError(t, broker.Close())
-	})
-}
-
-// killableTransport simulates the death of a client's process: once the alive context ends, all of
-// its calls fail.
-type killableTransport struct {
-	transport.Transport
-	aliveCtx context.Context
-}
-
-type killableNode struct {
-	transport.Node
-	aliveCtx context.Context
-}
-
-func (k killableTransport) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
-	node, err := k.Transport.Join(addr, handler)
-	return killableNode{node, k.aliveCtx}, err
-}
-
-func (n killableNode) Call(ctx context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
-	if n.aliveCtx.Err() != nil {
-		return transport.Frame{}, transport.ErrRefused
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(n.aliveCtx, cancel)()
-	return n.Node.Call(ctx, to, f)
-}
-
-// A static member on a dialed client dies without leaving, and is restarted immediately. The
-// coordinator cannot know that the old consumer is dead, so the new one waits until the old session
-// expires. It then gets the same partitions, and the other member is not rebalanced.
-func TestRestartedStaticMemberWaitsForOldSessionToExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		network := transport.NewNetwork()
-		broker, err := samsa.Open(ctx, samsa.Config{InMemory: true, Addr: "a", Transport: network})
-		require.NoError(t, err)
-		alive, die := context.WithCancel(ctx)
-		dying, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: killableTransport{network, alive}})
-		require.NoError(t, err)
-		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
-		require.NoError(t, err)
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 4}))
-
-		other := startGroupReader(ctx, t, client, samsa.ConsumerConfig{InstanceID: "b"})
-		first := startGroupReader(ctx, t, dying, samsa.ConsumerConfig{InstanceID: "a", SessionTimeout: 12 * time.Second})
-		time.Sleep(time.Minute)
-		had, before := first.Assigned(), other.assignmentChanges.Load()
-		require.Len(t, had, 2)
-		die()
-		began := time.Now()
-		again := startGroupReader(ctx, t, client, samsa.ConsumerConfig{InstanceID: "a", SessionTimeout: 12 * time.Second})
-		for len(again.Assigned()) == 0 {
-			require.Less(t, time.Since(began), 15*time.Second)
-			time.Sleep(time.Millisecond)
-		}
-		require.Greater(t, time.Since(began), 8*time.Second, "the old consumer may have been alive")
-		require.ElementsMatch(t, had, again.Assigned())
-		require.Equal(t, before, other.assignmentChanges.Load())
-		require.Empty(t, first.Assigned())
-		require.NoError(t, client.Close())
-		require.NoError(t, dying.Close())
-		require.NoError(t, broker.Close())
 	})
 }

@@ -155,31 +155,6 @@ func TestRestartAbortsAnUnjoinedTransactionOfTheBrokersOwnClient(t *testing.T) {
 	})
 }
 
-func TestTransactionJoinsFirstUntilTheMetadataLevelHasRisen(t *testing.T) {
-	withTransactions(t, func(f *transactionFixture) {
-		broker, err := samsa.Open(f.ctx, samsa.Config{FS: unzipToMemFS(f.t, "testdata/stored/version-17-stopped.zip")})
-		require.NoError(f.t, err)
-		defer broker.Close()
-		client := broker.Client()
-		transactor, err := client.NewTransactor(samsa.TransactorConfig{})
-		require.NoError(f.t, err)
-		joinsFirst := func() (joined bool) {
-			require.NoError(f.t, transactor.Do(f.ctx, func(tx *samsa.Tx) error {
-				err := tx.Send(samsa.Record{Topic: "rides"})
-				time.Sleep(txn.JoinDelay / 10)
-				open, listErr := client.Transactions(f.ctx)
-				joined = len(open) > 0
-				return errors.Join(err, listErr)
-			}))
-			return joined
-		}
-		require.True(f.t, joinsFirst())
-		require.NoError(f.t, client.FinalizeUpgrade(f.ctx))
-		require.True(f.t, joinsFirst(), "its identity predates the level")
-		require.False(f.t, joinsFirst())
-	})
-}
-
 func TestTransactionWithLimitedPermissionsEndsPromptly(t *testing.T) {
 	withTransactions(t, func(f *transactionFixture) {
 		var deniesB atomic.Bool

@@ -89,14 +89,12 @@ type client struct {
 	received atomic.Int64
 }
 
-// dial returns a client. If isPlain is set, its polls lose their optional fields, so it gets the
-// responses that a client or a broker of release 0.7.0 would cause.
-func (s *site) dial(isPlain bool) *client {
+func (s *site) dial() *client {
 	c := new(client)
 	var err error
 	c.Client, err = samsa.Dial(s.t.Context(), samsa.DialConfig{
 		Addrs:     []string{"1", "2", "3"},
-		Transport: meteredTransport{s.network, &c.received, isPlain},
+		Transport: meteredTransport{s.network, &c.received},
 	})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = c.Close() })
@@ -106,7 +104,6 @@ func (s *site) dial(isPlain bool) *client {
 type meteredTransport struct {
 	transport.Transport
 	received *atomic.Int64
-	isPlain  bool
 }
 
 func (m meteredTransport) Join(addr transport.Addr, h transport.Handler) (transport.Node, error) {
@@ -120,13 +117,6 @@ type meteredNode struct {
 }
 
 func (n meteredNode) Call(ctx context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
-	if n.meter.isPlain && f.Kind == protocol.Metadata.Kind {
-		req, err := protocol.Metadata.DecodeRequest(f.Head)
-		if err != nil {
-			return transport.Frame{}, err
-		}
-		f = protocol.Metadata.RequestFrame(req)
-	}
 	resp, err := n.Node.Call(ctx, to, f)
 	n.meter.received.Add(int64(len(resp.Head)))
 	for _, data := range resp.Data {
@@ -135,23 +125,26 @@ func (n meteredNode) Call(ctx context.Context, to transport.Addr, f transport.Fr
 	return resp, err
 }
 
-// measure returns the bytes that each client receives for a change, and requires that their views
-// are equal afterwards.
-func (s *site) measure(name string, current, plain *client, change func()) (currentBytes, plainBytes int64) {
+// measure returns the bytes that a client receives for a change, and those that a new client receives afterwards.
+// It requires that their views are equal.
+func (s *site) measure(name string, current *client, change func()) (changeBytes, allBytes int64) {
 	time.Sleep(time.Second)
 	current.received.Store(0)
-	plain.received.Store(0)
 	change()
 	time.Sleep(time.Second)
+	fresh := s.dial()
+	defer fresh.Close()
 	synctest.Wait()
-	require.Equal(s.t, encodedImage(plain), encodedImage(current), name)
-	currentBytes, plainBytes = current.received.Load(), plain.received.Load()
-	s.t.Logf("%s: %d bytes, and %d in plain images", name, currentBytes, plainBytes)
-	return currentBytes, plainBytes
+	require.Equal(s.t, encodedImage(fresh), encodedImage(current), name)
+	changeBytes, allBytes = current.received.Load(), fresh.received.Load()
+	s.t.Logf("%s: %d bytes, and %d for a new client", name, changeBytes, allBytes)
+	return changeBytes, allBytes
 }
 
 func encodedImage(c *client) []byte {
-	return protocol.Metadata.ResponseFrame(unexported.Router(c.Client).Image(), nil).Head
+	image := unexported.Router(c.Client).Image()
+	image.Age, image.ReportsAge = 0, false // these depend on the time of the response
+	return protocol.Metadata.ResponseFrame(image, nil).Head
 }
 
 func TestClientReceivesOnlyTheChanges(t *testing.T) {
@@ -159,18 +152,18 @@ func TestClientReceivesOnlyTheChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSite(t)
 		s.createTopics("tenant-", topics)
-		current, plain := s.dial(false), s.dial(true)
+		current := s.dial()
 
-		got, all := s.measure("new topic", current, plain, func() { s.createTopics("new-", 1) })
+		got, all := s.measure("new topic", current, func() { s.createTopics("new-", 1) })
 		require.Less(t, got, int64(1000))
 		require.Greater(t, all, int64(100*topics))
 
-		got, _ = s.measure("deleted topic", current, plain, func() { require.NoError(t, s.admin.DeleteTopic(t.Context(), "new-0")) })
+		got, _ = s.measure("deleted topic", current, func() { require.NoError(t, s.admin.DeleteTopic(t.Context(), "new-0")) })
 		require.Less(t, got, int64(1000))
 
 		// The client polls the first broker, so it must continue its view at another. Each partition
 		// changes two to four times, and a state has about 70 bytes.
-		got, _ = s.measure("restart", current, plain, func() { s.restart(0) })
+		got, _ = s.measure("restart", current, func() { s.restart(0) })
 		require.Less(t, got, int64(10_000+4*70*topics))
 	})
 }
@@ -185,16 +178,16 @@ func TestOnlyOwnPermissionsMakeClientStartOver(t *testing.T) {
 		s := startSite(t)
 		s.createTopics("own-", topics)
 		s.createTopics("other-", 1)
-		current, plain := s.dial(false), s.dial(true)
+		current := s.dial()
 		router := unexported.Router(current.Client)
 		other, _ := router.View.Topic("other-0")
 
-		s.measure("enforcement", current, plain, func() {
+		s.measure("enforcement", current, func() {
 			s.changeACLs(acl.Change{Create: grant(acl.Anonymous, "own-"), AddSuperUsers: []string{"User:root"}, Enforce: new(true)})
 		})
 		require.Len(t, unexported.KnownTopics(current.Client), topics)
 
-		got, _ := s.measure("new tenant", current, plain, func() {
+		got, _ := s.measure("new tenant", current, func() {
 			s.changeACLs(acl.Change{Create: grant("User:next", "next-")})
 			s.createTopics("next-", 1)
 		})
@@ -203,11 +196,11 @@ func TestOnlyOwnPermissionsMakeClientStartOver(t *testing.T) {
 		_, isRetained := router.View.TopicByID(other.ID)
 		require.True(t, isRetained && router.IsHidden(other.ID), "a hidden topic must not pass for a deleted one")
 
-		s.measure("hidden deletion", current, plain, func() { require.NoError(t, s.admin.DeleteTopic(t.Context(), "other-0")) })
+		s.measure("hidden deletion", current, func() { require.NoError(t, s.admin.DeleteTopic(t.Context(), "other-0")) })
 		_, isRetained = router.View.TopicByID(other.ID)
 		require.False(t, isRetained || router.IsHidden(other.ID))
 
-		s.measure("grant", current, plain, func() { s.changeACLs(acl.Change{Create: grant(acl.Anonymous, "next-")}) })
+		s.measure("grant", current, func() { s.changeACLs(acl.Change{Create: grant(acl.Anonymous, "next-")}) })
 		require.Contains(t, unexported.KnownTopics(current.Client), "next-0")
 	})
 }
@@ -218,7 +211,7 @@ func TestImageWithTopicOmitsOtherTopics(t *testing.T) {
 		s.createTopics("tenant-", 2)
 		require.NoError(t, s.admin.CreateTopic(t.Context(), samsa.TopicConfig{Name: "prices", Partitions: 2, Compact: true}))
 		time.Sleep(time.Second)
-		for _, c := range []*samsa.Client{s.admin, s.dial(false).Client} {
+		for _, c := range []*samsa.Client{s.admin, s.dial().Client} {
 			router := unexported.Router(c)
 			prices, _ := router.View.Topic("prices")
 			image := router.ImageWithTopic("prices")

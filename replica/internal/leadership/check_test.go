@@ -63,8 +63,6 @@ func TestViewEvaluatesReports(t *testing.T) {
 		}},
 		{name: "L3: a majority of those", edit: func(v *View) { v.TableOffset = 39 }, reports: []Report{voterAt(7, 40), voterAt(8, 40)}, confirmed: true},
 		{name: "L3: no voters are known", edit: func(v *View) { v.Voters = nil }},
-		{name: "L5: an old follower", reports: []Report{replicaAt(2, 5), {From: 3, Legacy: true}}, confirmed: true},
-		{name: "L5: an old voter", reports: []Report{voterAt(7, 40), {From: 8, Legacy: true}}, confirmed: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			view := newView()

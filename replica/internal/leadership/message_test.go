@@ -51,19 +51,13 @@ func TestRequestForLogEndsIsNoPoll(t *testing.T) {
 	}
 }
 
-func TestEarlierReleaseRespondsWithLegacyReports(t *testing.T) {
+func TestResponseWithoutReportsConfirmsNothing(t *testing.T) {
 	req, err := control.DecodeLogEndsRequest(encode(&poll))
 	require.NoError(t, err)
-	reportsOfEpoch := func(epoch partition.BrokerEpoch) ([]Report, error) {
-		resp, err := DecodeResponse(encode(new(req.Answer(2, epoch, nil))))
-		require.NoError(t, err)
-		return resp.Reports(poll)
-	}
-	reports, err := reportsOfEpoch(3)
+	resp, err := DecodeResponse(encode(new(req.Answer(2, 3, nil))))
 	require.NoError(t, err)
-	require.Equal(t, []Report{{From: 2, Legacy: true}, {From: 2, Legacy: true}}, reports)
-	_, err = reportsOfEpoch(4)
-	require.ErrorIs(t, err, partition.StaleBroker)
+	_, err = resp.Reports(poll)
+	require.ErrorContains(t, err, "0 leader epochs for 2 partitions")
 }
 
 func TestResponseCountsOnlyForItsPoll(t *testing.T) {

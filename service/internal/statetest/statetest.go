@@ -1,4 +1,4 @@
-// Package statetest lets tests of state run on a cluster whose brokers have no index by key.
+// Package statetest lets tests of state run without the index by key, as they would on Apache Kafka.
 package statetest
 
 import (
@@ -12,7 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 )
 
 // oldBroker is the directory of a new cluster with one broker at metadata level 12, from the start of a synctest
@@ -21,11 +23,16 @@ import (
 //go:embed testdata/level-12.zip
 var oldBroker []byte
 
-// WriteOldBroker writes the directory of broker 1 at "broker-1", without topics. Its cluster stays below
-// partition.LevelOfKeyIndex for a week, unless the upgrade is finalized.
+// WriteOldBroker writes the directory of broker 1 at "broker-1", without topics. Its clients do not use the
+// index for a week, unless the upgrade is finalized.
 func WriteOldBroker(t testing.TB, disk log.FS, dir string) {
 	archive, err := zip.NewReader(bytes.NewReader(oldBroker), int64(len(oldBroker)))
 	require.NoError(t, err)
+	quorumState, err := fs.ReadFile(archive, "__cluster/quorum-state") // has the cluster's ID
+	require.NoError(t, err)
+	testhook.KeyIndexHidden.Store(new(func(cluster [16]byte, level int32) bool {
+		return level < partition.NewestLevel && bytes.Contains(quorumState, cluster[:])
+	}))
 	for _, file := range archive.File {
 		content, err := fs.ReadFile(archive, file.Name)
 		require.NoError(t, err)

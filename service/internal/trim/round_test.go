@@ -125,7 +125,6 @@ func TestReaderReadsTheTopicsOfItsMembers(t *testing.T) {
 // commitInOpenTransaction commits as a Kafka producer does that has no consumer.
 func (f *fixture) commitInOpenTransaction(name string, offset samsa.Offset) {
 	ctx, router := f.t.Context(), unexported.Router(f.admin)
-	f.must(router.EnableTransactions(ctx))
 	f.commit("warm-up", at(10))
 	started, err := router.InitTransactions(ctx, txn.InitRequest{Name: "tx", Owner: partition.UUID{1}, TimeoutMs: 600_000})
 	f.must(err)

@@ -7,13 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const useKafkaTools = "this is a cluster of Kafka; use Kafka's own tools"
@@ -22,13 +23,13 @@ const useKafkaTools = "this is a cluster of Kafka; use Kafka's own tools"
 // as unsupported.
 func (l *clusterConn) serveAdminRequest(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
-	case protocol.CreateTopic.Kind, protocol.CreateTopicWithKeyHash.Kind, protocol.CreateTopicExtended.Kind, protocol.CreateTopicComplete.Kind:
+	case protocol.CreateTopic.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.CreateTopic, l.createTopic)
 	case protocol.DeleteTopic.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.DeleteTopic, l.deleteTopic)
 	case protocol.AddPartitions.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.AddPartitions, l.addPartitions)
-	case protocol.AlterTopic.Kind, protocol.AlterTopicExtended.Kind, protocol.AlterTopicComplete.Kind:
+	case protocol.AlterTopic.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.AlterTopic, l.alterTopic)
 	case protocol.ReplaceTopicConfig.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.ReplaceTopicConfig, l.replaceTopicConfig)

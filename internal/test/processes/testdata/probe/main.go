@@ -1,4 +1,4 @@
-// Probe is a broker, an application, a worker and a reader that use only the API of the previous
+// Probe is a broker, an application and a worker that use only the API of the previous
 // release. The tests build it with that release and with this one.
 package main
 
@@ -29,7 +29,7 @@ var (
 	id      = flag.Int("id", 1, "ID of this broker")
 	data    = flag.String("data", "", "directory of this broker")
 	round   = flag.Int("round", 0, "how often the application has run on this cluster")
-	group   = flag.String("group", "", "group and topic of a worker or reader")
+	group   = flag.String("group", "", "group and topic of a worker")
 	limit   = flag.String("limit", "", "file that limits the progress of a worker")
 	_       = flag.String("certs", "", "ignored")
 )
@@ -43,8 +43,6 @@ func main() {
 		serve(ctx, addrs)
 	case "worker":
 		work(ctx, addrs)
-	case "reader":
-		read(ctx, addrs)
 	default:
 		application(ctx, addrs)
 	}
