@@ -72,7 +72,6 @@ func (v sizeFlagValue) Set(text string) error {
 type intFlagValue struct {
 	target flag.Value
 	bits   int
-	text   string // as it was given
 }
 
 func (v *intFlagValue) String() string {
@@ -87,16 +86,7 @@ func (v *intFlagValue) Set(text string) error {
 	if err != nil {
 		return err
 	}
-	v.text = text
 	return v.target.Set(strconv.FormatInt(n, 10))
-}
-
-func isIntegerFlag(f *flag.Flag) bool {
-	switch f.Value.(type) {
-	case *intFlagValue, sizeFlagValue:
-		return true
-	}
-	return false
 }
 
 // An enumFlagValue is a flag whose values are the names of constants.

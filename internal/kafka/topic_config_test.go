@@ -10,13 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // A configClient sends config requests to a listener without a network. Its settings have the form
@@ -39,19 +40,6 @@ func (c *configClient) topic(name string) partition.Topic {
 	found, code := c.conn.listener.topicByName(c.t.Context(), name)
 	require.Zero(c.t, code)
 	return found
-}
-
-func (c *configClient) create(topic string, settings ...string) samsa.TopicConfig {
-	c.t.Helper()
-	req := kmsg.CreateTopicsRequestTopic{Topic: topic, NumPartitions: 1, ReplicationFactor: -1}
-	for _, s := range settings {
-		name, value, _ := strings.Cut(s, "=")
-		req.Configs = append(req.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
-	}
-	resp := c.conn.handleCreateTopics(c.t.Context(), &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{req}, TimeoutMillis: 30_000})
-	result := resp.(*kmsg.CreateTopicsResponse).Topics[0]
-	require.Zero(c.t, result.ErrorCode, errorMessageText(result.ErrorMessage))
-	return c.topic(topic).Config
 }
 
 // change alters a topic, first as a dry run, and expects wantCode both times.
