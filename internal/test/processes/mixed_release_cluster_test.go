@@ -81,6 +81,22 @@ type mixedReleaseCluster struct {
 // startMixedReleaseCluster starts one broker for each program. Brokers 1 to voters form the metadata quorum.
 // One extra address is reserved for a broker that joins later.
 func startMixedReleaseCluster(t *testing.T, voters int, programs []string) *mixedReleaseCluster {
+	c := startBrokers(t, voters, programs)
+	c.dial()
+	return c
+}
+
+// startOlderCluster starts three voters of olderRelease. It has no client, because this release refuses them.
+func startOlderCluster(t *testing.T) (_ *mixedReleaseCluster, program string) {
+	program = buildWithRelease(t, olderRelease, "probe")
+	c := startBrokers(t, 3, []string{program, program, program})
+	for _, event := range []string{"level raised level=13", "unfenced broker=1", "unfenced broker=2", "unfenced broker=3"} {
+		c.await(event, func() bool { return len(c.logsContaining(event)) > 0 })
+	}
+	return c, program
+}
+
+func startBrokers(t *testing.T, voters int, programs []string) *mixedReleaseCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	c := &mixedReleaseCluster{ctx: ctx}
 	c.cluster = newCluster(t, func(line string) {
@@ -100,15 +116,19 @@ func startMixedReleaseCluster(t *testing.T, voters int, programs []string) *mixe
 	for i, program := range programs {
 		c.startBroker(i+1, program)
 	}
-	link, err := tcp.New(tcp.Config{})
-	require.NoError(t, err)
-	c.client, err = samsa.Dial(ctx, samsa.DialConfig{Addrs: c.addrs[:len(programs)], Transport: link})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = c.client.Close() })
-	for i := range programs {
-		c.awaitRejoin(i+1, 0)
-	}
 	return c
+}
+
+// dial connects the client, and waits for all running brokers.
+func (c *mixedReleaseCluster) dial() {
+	link, err := tcp.New(tcp.Config{})
+	require.NoError(c, err)
+	c.client, err = samsa.Dial(c.ctx, samsa.DialConfig{Addrs: c.addrs[:len(c.running)], Transport: link})
+	require.NoError(c, err)
+	c.Cleanup(func() { _ = c.client.Close() })
+	for id := range c.running {
+		c.awaitRejoin(id, 0)
+	}
 }
 
 // logsContaining returns the brokers' log lines that contain text.

@@ -34,16 +34,15 @@ func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
 
 // A broker that skips the previous release exits, and can return to its former one.
 func (p releaseBinaries) testCannotBeSkipped(t *testing.T) {
-	older := buildWithRelease(t, olderRelease, "probe")
-	c := startMixedReleaseCluster(t, 3, []string{older, older, older})
+	c, older := startOlderCluster(t)
 	c.runApplication(older)
-	c.restart(3, older, func(id int) {
-		c.shutDownBroker(id)
-		c.requireStartFailsUnmodified(id, p.new, "upgrade the cluster to 0.9.0 first")
-	})
-	c.transferAllLeaders(3)
+	c.shutDownBroker(3)
+	c.requireStartFailsUnmodified(3, p.new, "upgrade the cluster to 0.9.0 first")
+	c.startBroker(3, older)
+	c.await("broker 3 to return", func() bool { return len(c.logsContaining("unfenced broker=3")) > 1 })
+	c.shutDownBroker(1) // so that the cluster needs broker 3
 	c.runApplication(older)
-	require.EqualValues(t, partition.MinLevel-1, unexported.Router(c.client).MetadataLevel())
+	require.Empty(t, c.logsContaining(fmt.Sprint("level=", partition.MinLevel)))
 }
 
 // No send notices an upgrade or a rollback.

@@ -24,7 +24,7 @@ import (
 // Their cluster is still in the week after its last upgrade, so it begins below partition.MinLevel.
 func TestPreviousReleaseRollsForwardAndBackUnderTraffic(t *testing.T) {
 	p := buildReleaseBinaries(t, "totals")
-	s := startTotalsService(t, buildWithRelease(t, olderRelease, "probe"), p.old)
+	s := startTotalsService(t, p.old)
 	router := unexported.Router(s.client)
 	active, dormant := newAccounts("active", 3), newAccounts("dormant", 3)
 	require.NoError(t, s.pay(dormant))
@@ -75,13 +75,16 @@ type totalsService struct {
 	started  time.Time
 }
 
-// startTotalsService runs program on a cluster that founder has created.
-func startTotalsService(t *testing.T, founder, program string) *totalsService {
-	s := &totalsService{mixedReleaseCluster: startMixedReleaseCluster(t, 3, []string{founder, founder, founder}), started: time.Now()}
-	s.await("the founder's level", func() bool { return unexported.Router(s.client).MetadataLevel() == partition.MinLevel-1 })
+// startTotalsService runs program on a cluster that olderRelease has founded.
+func startTotalsService(t *testing.T, program string) *totalsService {
+	c, _ := startOlderCluster(t)
+	s := &totalsService{mixedReleaseCluster: c, started: time.Now()}
 	for id := 1; id <= 3; id++ {
-		s.restart(id, program, s.shutDownBroker)
+		s.shutDownBroker(id)
+		s.startBroker(id, program)
+		s.await("the broker to return", func() bool { return len(s.logsContaining(fmt.Sprint("unfenced broker=", id))) > 1 })
 	}
+	s.dial()
 	s.await("the topic of payments", func() bool { return slices.Contains(unexported.KnownTopics(s.client), "payments") })
 	var err error
 	s.producer, err = s.client.NewProducer(samsa.ProducerConfig{})
