@@ -41,7 +41,7 @@
 //	   A broker or listener that authorizes its clients looks that up, and lets no other principal
 //	   use the ID, except for an operator.
 //
-// From metadata level 11 on, a transaction that has an epoch of its own takes two consecutive fsyncs:
+// A transaction that has an epoch of its own takes two consecutive fsyncs:
 // one for its records and offsets, and one for its verdict.
 //
 //	T12 A producer may defer its Joins if the response that issued its identity says so. Its End
@@ -58,7 +58,7 @@
 //	   deletion and backups wait until the marker is committed, and so does a query of the offsets,
 //	   for up to [MaxWait].
 //	T15 A group in the coordinator's own partition stores its pending offsets in one batch with
-//	   their Join, which needs no level, and applies them in one batch with the verdict. Clients
+//	   their Join, and applies them in one batch with the verdict. Clients
 //	   generate their IDs so that this holds for their consumer's group.
 //
 // An outage of one participant holds up the readers of others at most once, and briefly.

@@ -32,8 +32,7 @@
 // to all the others. If all of them are new, the voter with the lowest ID, the founder, chooses the
 // cluster ID and the initial voters, persists them, and announces them. The other voters persist
 // them before they respond. Once a majority has done so, the founder campaigns. From then on the
-// stored membership is authoritative, and the configured list is not. The initial voters also store
-// the release with which they have formed the cluster: see founded.go.
+// stored membership is authoritative, and the configured list is not.
 //
 // A voter's identity is its broker ID together with its directory ID, so a voter that has lost its
 // disk cannot vote a second time under its old identity. It is then an unadmitted voter: it is

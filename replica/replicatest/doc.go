@@ -228,7 +228,6 @@
 // (transaction_leader.go). Clients of both versions of Kafka's protocol commit, abort, time out, die
 // and compete for their IDs (transaction_client.go). Some of their messages arrive late, and more
 // faults depose a leader or stop a follower in the middle of a transaction (faults_transactions.go).
-// The metadata level allows rules T12 and T14 from the start in half of the runs, and later in a quarter.
 // Once such a cluster has recovered, one more outage checks I46 (transaction_outage.go).
 //
 // A lossy election excuses I21 and the rule on orphans for its partition, and in a compacted topic

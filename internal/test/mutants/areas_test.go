@@ -35,8 +35,8 @@ var areas = []area{
 	},
 	{
 		name:  "joins",
-		files: []string{"replica/local/behind.go", "replica/quorum/founded.go"},
-		tests: []string{"replica/local", "replica/quorum -test.run=Found"},
+		files: []string{"replica/local/behind.go"},
+		tests: []string{"replica/local"},
 	},
 	{
 		name:     "share",

@@ -25,7 +25,7 @@ var reverts = []overlay.Bug{
 	{Name: "retention counts from the timestamp", Rules: "durability backup",
 		Edits: overlay.Replace("replica/local/retention.go", "min(l.endOfRecordsOlderThan(at.Reading, p.MaxAge), stable)", "stable")},
 	{Name: "DeleteBefore rounds down to a batch", Rules: "expiry",
-		Edits: overlay.Replace("replica/local/retention.go", "deleteBefore = c.Log.DeleteRecordsBefore", "")},
+		Edits: overlay.Replace("replica/local/retention.go", "c.Log.DeleteRecordsBefore(start)", "c.Log.DeleteBefore(start)")},
 	{Name: "DeleteBefore postpones compaction", Rules: "expiry", Test: "OverwrittenValue",
 		Edits: overlay.Replace("replica/local/compact.go", "max(dirty, c.oldestStoredOffset())", "c.Log.Start()")},
 	{Name: "cache chunks double at each roll, and are never released", Rules: "resources", Seed: 2, Edits: slices.Concat(
