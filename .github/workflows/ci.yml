@@ -33,7 +33,7 @@ jobs:
           fetch-depth: 0 # the compatibility tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           cache-dependency-path: '**/go.sum'
       - run: .ci/run ${{ matrix.stage }}
         env:

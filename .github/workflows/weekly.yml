@@ -33,7 +33,7 @@ jobs:
           fetch-depth: 0 # the compatibility tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           cache-dependency-path: '**/go.sum'
       - name: Install PostgreSQL for the outbox's tests
         if: matrix.stage == 'transactions'
@@ -46,7 +46,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           check-latest: true
           cache-dependency-path: '**/go.sum'
       - run: go install golang.org/x/vuln/cmd/govulncheck@v1.11.0

@@ -1,6 +1,6 @@
 # Builds the service in the current directory, and the samsa command. First add that to your module:
 #   go get -tool github.com/samsalog/samsa/cmd/samsa
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 ENV CGO_ENABLED=0

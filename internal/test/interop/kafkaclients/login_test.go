@@ -174,7 +174,7 @@ func goLogin(program, module, version string) func(*testing.T) loginProgram {
 		}
 		dir := t.TempDir()
 		require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata/login", program))))
-		goMod := fmt.Sprintf("module login\ngo 1.26.0\nrequire %s %s\nrequire github.com/xdg-go/scram v1.1.2\n", module, version)
+		goMod := fmt.Sprintf("module login\ngo 1.27.0\nrequire %s %s\nrequire github.com/xdg-go/scram v1.1.2\n", module, version)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte(goMod), 0o600))
 		runSetup(t, dir, "go", "build", "-mod=mod", "-o", "login")
 		require.Equal(t, version, runSetup(t, dir, "go", "list", "-mod=mod", "-m", "-f", "{{.Version}}", module))
