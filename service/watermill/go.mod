@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/samsalog/samsa v0.0.0-20270106073924-d6b3b4c5705a
+	github.com/samsalog/samsa v0.0.0-20270108100324-395257b3a7b3
 	github.com/stretchr/testify v1.12.1
 )
 
