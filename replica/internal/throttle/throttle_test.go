@@ -58,13 +58,13 @@ func (m model) run(t *testing.T) (took time.Duration, peak int) {
 func TestCopyTakesBacklogDividedByRate(t *testing.T) {
 	const ms = time.Millisecond
 	for name, m := range map[string]model{
-		"one partition":            {rate: 100_000, partitions: 1, batchBytes: 1000, backlog: 6000, poll: 20 * ms},
-		"slowest polling":          {rate: 100_000, partitions: 1, batchBytes: 1000, backlog: 6000, poll: 100 * ms},
-		"many partitions":          {rate: 100_000, partitions: 20, batchBytes: 1000, backlog: 300, poll: 20 * ms},
-		"batches above the budget": {rate: 1000, partitions: 1, batchBytes: 2000, backlog: 30, poll: 100 * ms},
-		"one byte per second":      {rate: 1, partitions: 1, batchBytes: 2, backlog: 30, poll: 100 * ms},
-		"writes below the rate":    {rate: 100_000, partitions: 1, batchBytes: 1000, backlog: 6000, writes: 50, poll: 20 * ms},
-		"writes above the rate":    {rate: 10_000, partitions: 1, batchBytes: 1000, backlog: 600, writes: 1000, poll: 5 * ms},
+		"one partition":                                    {rate: 100_000, partitions: 1, batchBytes: 1000, backlog: 6000, poll: 20 * ms},
+		"slowest polling":                                  {rate: 100_000, partitions: 1, batchBytes: 1000, backlog: 6000, poll: 100 * ms},
+		"many partitions":                                  {rate: 100_000, partitions: 20, batchBytes: 1000, backlog: 300, poll: 20 * ms},
+		"batches above the budget":                         {rate: 1000, partitions: 1, batchBytes: 2000, backlog: 30, poll: 100 * ms},
+		"one byte per second":                              {rate: 1, partitions: 1, batchBytes: 2, backlog: 30, poll: 100 * ms},
+		"writes below the rate":                            {rate: 100_000, partitions: 1, batchBytes: 1000, backlog: 6000, writes: 50, poll: 20 * ms},
+		"writes above the rate":                            {rate: 10_000, partitions: 1, batchBytes: 1000, backlog: 600, writes: 1000, poll: 5 * ms},
 		"more writes per round trip than the bucket holds": {rate: 10_000, partitions: 1, batchBytes: 100, backlog: 6000, writes: 10_000, poll: 100 * ms},
 	} {
 		took, peak := m.run(t)
