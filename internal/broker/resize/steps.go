@@ -53,6 +53,11 @@ func (p *Plan) Next(c Cluster) Steps {
 	}
 	change, changesVoters := nextVoterChange(c, p.voters)
 	canChangeVoters := changesVoters && len(filter(p.voters, c.isActive)) == len(p.voters)
+	if canChangeVoters && !c.isSafeVoterChange(change) {
+		steps.waitf("the voters %v are fenced, and the quorum depends on one of them; start one, or remove the vote of one that is gone",
+			without(c.Voters, filter(c.Voters, c.isActive)))
+		canChangeVoters = false
+	}
 	if canChangeVoters && (len(p.voters) >= len(c.Resize().FormerVoters) || change.Remove != partition.NoBroker && !c.isActive(change.Remove)) {
 		steps.Voter = &change
 		return steps

@@ -116,6 +116,8 @@ func TestVoterChangesKeepTheMajority(t *testing.T) {
 	checkSteps(t, partition.ResizeRunning, []stepCase{
 		{"a dead voter goes before its successor comes", fixture{voters: ids{1, 2, 4}, down: ids{4}}, "remove voter 4"},
 		{"unless it is the only one", fixture{voters: ids{4}, down: ids{4}}, "add voter 1"},
+		{"no removal leaves half of the voters fenced", fixture{goal: ids{2}, down: ids{1, 3}}, ""},
+		{"but one may leave a third", fixture{voters: ids{1, 2, 4, 5}, down: ids{4, 5}}, "remove voter 4"},
 		{"a surplus learner goes", fixture{learners: ids{4}}, "remove voter 4"},
 		{"the controller goes last", fixture{goal: ids{3}}, "remove voter 2"},
 		{"current voters keep their vote", fixture{goal: ids{1, 2, 3, 4}, voters: ids{1, 3, 4}}, "finish"},

@@ -64,3 +64,13 @@ func nextVoterChange(c Cluster, want []partition.BrokerID) (VoterChange, bool) {
 	}
 	return VoterChange{}, false
 }
+
+// isSafeVoterChange reports whether a change adds a running broker, or leaves a running majority. A fenced broker
+// may still vote, so the quorum may depend on one that looks dead.
+func (c Cluster) isSafeVoterChange(change VoterChange) bool {
+	if change.Add != partition.NoBroker {
+		return c.isActive(change.Add)
+	}
+	remaining := without(c.Voters, []partition.BrokerID{change.Remove})
+	return 2*len(filter(remaining, c.isActive)) > len(remaining)
+}
