@@ -86,14 +86,26 @@ func startMixedReleaseCluster(t *testing.T, voters int, programs []string) *mixe
 	return c
 }
 
-// startOlderCluster starts three voters of olderRelease. It has no client, because this release refuses them.
-func startOlderCluster(t *testing.T) (_ *mixedReleaseCluster, program string) {
+// startOlderCluster starts three brokers of olderRelease. It has no client, because this release refuses them.
+func startOlderCluster(t *testing.T, voters int) (_ *mixedReleaseCluster, program string) {
 	program = buildWithRelease(t, olderRelease, "probe")
-	c := startBrokers(t, 3, []string{program, program, program})
+	c := startBrokers(t, voters, []string{program, program, program})
 	for _, event := range []string{"level raised level=13", "unfenced broker=1", "unfenced broker=2", "unfenced broker=3"} {
 		c.await(event, func() bool { return len(c.logsContaining(event)) > 0 })
 	}
 	return c, program
+}
+
+// startClusterBelowMinLevel returns a cluster of olderRelease that has just been rolled to program.
+func startClusterBelowMinLevel(t *testing.T, voters int, program string) *mixedReleaseCluster {
+	c, _ := startOlderCluster(t, voters)
+	for id := 1; id <= 3; id++ {
+		c.shutDownBroker(id)
+		c.startBroker(id, program)
+		c.await("the broker to return", func() bool { return len(c.logsContaining(fmt.Sprint("unfenced broker=", id))) > 1 })
+	}
+	c.dial()
+	return c
 }
 
 func startBrokers(t *testing.T, voters int, programs []string) *mixedReleaseCluster {

@@ -30,11 +30,26 @@ func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
 	t.Run("RunsJobsWithoutRecords", p.testJobsWithoutRecords)
 	t.Run("SharesJobControl", p.testJobControl)
 	t.Run("CannotBeSkipped", p.testCannotBeSkipped)
+	t.Run("HoldsMinLevelBackForADeadBroker", p.testWaitForDeadBroker)
+}
+
+// Broker 1 is the only voter, so the controller runs the previous release.
+func (p releaseBinaries) testWaitForDeadBroker(t *testing.T) {
+	c := startClusterBelowMinLevel(t, 1, p.old)
+	c.kill(3)
+	c.restart(1, p.old, c.shutDownBroker) // the controller forgets what broker 3 has reported
+	c.shutDownBroker(2)
+	c.startBroker(2, p.new)
+	c.await("the remedy", func() bool { return len(c.logsContaining(`fenced=[3] remedy="start those brokers`)) > 0 })
+	require.Zero(t, c.brokerEpoch(2))
+	c.startBroker(3, p.old)
+	c.awaitRejoin(2, 0)
+	require.EqualValues(t, partition.MinLevel, unexported.Router(c.client).MetadataLevel())
 }
 
 // A broker that skips the previous release exits, and can return to its former one.
 func (p releaseBinaries) testCannotBeSkipped(t *testing.T) {
-	c, older := startOlderCluster(t)
+	c, older := startOlderCluster(t, 3)
 	c.runApplication(older)
 	c.shutDownBroker(3)
 	c.requireStartFailsUnmodified(3, p.new, "upgrade the cluster to 0.9.0 first")

@@ -75,16 +75,8 @@ type totalsService struct {
 	started  time.Time
 }
 
-// startTotalsService runs program on a cluster that olderRelease has founded.
 func startTotalsService(t *testing.T, program string) *totalsService {
-	c, _ := startOlderCluster(t)
-	s := &totalsService{mixedReleaseCluster: c, started: time.Now()}
-	for id := 1; id <= 3; id++ {
-		s.shutDownBroker(id)
-		s.startBroker(id, program)
-		s.await("the broker to return", func() bool { return len(s.logsContaining(fmt.Sprint("unfenced broker=", id))) > 1 })
-	}
-	s.dial()
+	s := &totalsService{mixedReleaseCluster: startClusterBelowMinLevel(t, 3, program), started: time.Now()}
 	s.await("the topic of payments", func() bool { return slices.Contains(unexported.KnownTopics(s.client), "payments") })
 	var err error
 	s.producer, err = s.client.NewProducer(samsa.ProducerConfig{})
