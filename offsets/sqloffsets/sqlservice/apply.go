@@ -16,6 +16,8 @@ import (
 
 // handle applies the record of ctx, unless the ledger has it.
 func (h *handler) handle(ctx context.Context, fn txFunc) error {
+	h.running.Add(1)
+	defer h.running.Add(-1)
 	rec, _ := handle.Current(ctx)
 	l, err := h.openLedger(ctx)
 	if err != nil {

@@ -150,6 +150,22 @@ func TestHandlerAppliesTheJobsThatPrecedeALoop(t *testing.T) {
 	})
 }
 
+func TestHandlerAdvancesTheOffsetOfALoopWhenItStops(t *testing.T) {
+	inVirtualTime(t, func(s *site) {
+		s.payAndStop(s.deploy("loop"), 1)
+		began := make(chan struct{})
+		in := s.start("billing", func(ctx context.Context, tx *sql.Tx, p payment) error {
+			close(began)
+			time.Sleep(time.Second)
+			return book(ctx, tx, p)
+		})
+		s.pay(in, 2)
+		<-began
+		require.NoError(s, in.stop())
+		require.Equal(s, 2, s.loopOffset())
+	})
+}
+
 func TestResetOfALoopOverridesTheLedger(t *testing.T) {
 	for _, kinds := range [][]string{{"loop", "SQL handler"}, {"SQL handler", "loop"}} {
 		inVirtualTime(t, func(s *site) {

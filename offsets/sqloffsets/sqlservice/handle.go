@@ -80,8 +80,10 @@ type handler struct {
 	turn   chan struct{}                 // held while the ledger is opened
 	ledger atomic.Pointer[ledger.Ledger] // nil until it is open, and after a failure, whose cause may be a missing table
 
-	loop handover.Cache[*handover.Offsets]
+	loop    handover.Cache[*handover.Offsets]
+	hasLoop atomic.Bool // the latest value of loop is not nil
 
+	running  atomic.Int64 // calls
 	inserted atomic.Bool  // there are rows to merge
 	skipped  atomic.Int64 // repeats that have not been logged
 

@@ -4,11 +4,18 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/notbefore"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/handover"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
+)
+
+const (
+	advanceTimeout    = 5 * time.Second
+	drainPollInterval = 10 * time.Millisecond
 )
 
 var errLoopWasFirst = errors.New("a sqloffsets loop has passed the record")
@@ -23,6 +30,9 @@ func (h *handler) loopOffsets(ctx context.Context, l *ledger.Ledger) (*handover.
 			if offsets != nil { // the loop will look for the ledger under its own name
 				_, err = ledger.Open(ctx, h.db, h.cfg.FormerGroup, h.cfg.Group)
 			}
+		}
+		if err == nil {
+			h.hasLoop.Store(offsets != nil)
 		}
 		return offsets, err
 	})
@@ -67,4 +77,64 @@ func (found lookup) fenceLoop(ctx context.Context, tx *sql.Tx) error {
 		return errLoopWasFirst
 	}
 	return err
+}
+
+// advanceLoop moves the loop's offsets up to the first record that has not been applied. Otherwise
+// a later reset of those offsets would not cover the records that the handler has applied.
+func (h *handler) advanceLoop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, advanceTimeout)
+	defer cancel()
+	l, err := h.openLedger(ctx)
+	if err != nil {
+		return err
+	}
+	offsets, err := h.loopOffsets(ctx, l)
+	if err != nil || offsets == nil {
+		return err
+	}
+	ranges, err := l.Ranges(ctx)
+	if err != nil {
+		return err
+	}
+	logs := logReader{client: h.client}
+	for p, rows := range ranges {
+		pos, err := offsets.Read(ctx, p)
+		if err != nil {
+			return err
+		}
+		if pos.Next < 0 || pos.Next < pos.Passed {
+			continue
+		}
+		next := pos.Next
+		for _, r := range rows {
+			if r.First > next && !isUnused(ctx, &logs, ledger.Gap{StoredPartition: p, From: next, To: r.First}) {
+				break
+			}
+			next = max(next, r.Last+1)
+		}
+		if err := offsets.Advance(ctx, p, pos, next); err != nil {
+			return err
+		}
+	}
+	return logs.err()
+}
+
+// advanceLoopAtStop calls advanceLoop once the running calls have ended, or have used up their
+// grace period. ctx has ended already.
+func (h *handler) advanceLoopAtStop(ctx context.Context) {
+	if !h.hasLoop.Load() {
+		return
+	}
+	ctx = context.WithoutCancel(ctx)
+	grace, cancel := context.WithTimeout(ctx, max(h.cfg.StopGrace, h.cfg.Grace))
+	defer cancel()
+	for sleep.For(grace, drainPollInterval) {
+		if h.running.Load() == 0 {
+			break
+		}
+	}
+	if err := h.advanceLoop(ctx); err != nil {
+		h.cfg.Logger.Warn("table samsa_offsets not updated", "group", h.cfg.Group, "error", err,
+			"remedy", "none, but a reset in samsa_offsets may skip the latest records until this handler or the loop has run again")
+	}
 }

@@ -23,6 +23,7 @@ const (
 // maintain keeps the ledger small until ctx ends. Every instance runs it, and no record depends on it.
 func (h *handler) maintain(ctx context.Context) error {
 	defer h.logSkipped()
+	defer h.advanceLoopAtStop(ctx)
 	var occupied map[ledger.Gap]bool
 	for nextAudit := time.Now(); sleep.For(ctx, mergeInterval); {
 		h.logSkipped()
@@ -31,7 +32,7 @@ func (h *handler) maintain(ctx context.Context) error {
 		auditing := !time.Now().Before(nextAudit)
 		if h.inserted.Swap(false) {
 			occupied, err = h.merge(limited, occupied)
-			if err != nil {
+			if err != nil || h.advanceLoop(limited) != nil {
 				h.inserted.Store(true)
 			}
 		}

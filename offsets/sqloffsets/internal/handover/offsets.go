@@ -14,6 +14,7 @@ import (
 	"errors"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
 
@@ -104,6 +105,30 @@ func (o *Offsets) LockNext(ctx context.Context, tx *sql.Tx, p samsa.StoredPartit
 		return -1, nil
 	}
 	return next, err
+}
+
+// Advance moves the loop's offset past records that the handler has applied. It does nothing if
+// the position has changed, or the user may not change it.
+func (o *Offsets) Advance(ctx context.Context, p samsa.StoredPartition, from Position, next samsa.Offset) (err error) {
+	if !o.tables.Writable || next == from.Next {
+		return nil
+	}
+	var stored bool
+	tx, err := sqlconn.Begin(ctx, o.db, func(tx *sql.Tx) (err error) {
+		stored, err = o.store(ctx, tx, p, from.Next, next)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { tx.End(err) }()
+	if !stored {
+		return nil
+	}
+	if _, err := o.store(ctx, tx.Tx, markRow(passedMark, p), from.Passed, next); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // StoreMarks stores Resumed and Passed, in a transaction that has updated Next.
