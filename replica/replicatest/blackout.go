@@ -113,10 +113,11 @@ func (w *World) enableBlackouts() {
 }
 
 // isSurvivorElection reports whether the controller has elected a member of LastKnownELR by itself,
-// although a replica that may be more complete is absent or damaged.
+// although a replica that may be more complete is absent or damaged. A stopping leader's handover to a
+// member that joins its ISR in the same change is no such election.
 func (o *invariantChecker) isSurvivorElection(id partition.ID, old, st *partition.State) bool {
 	forced := st.Recovering && (!old.Recovering || len(o.electionRequests[id]) > 0)
-	return o.w.config.survivorDelay > 0 && !forced && slices.Contains(old.LastKnownELR, st.Leader) &&
+	return o.w.config.survivorDelay > 0 && !forced && old.Leader == partition.NoBroker && slices.Contains(old.LastKnownELR, st.Leader) &&
 		(len(old.ELR) > 0 || len(o.survivors(id, old)) < len(old.LastKnownELR))
 }
 

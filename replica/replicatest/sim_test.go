@@ -282,6 +282,15 @@ func TestSuccessfulProbeBetweenTwoFaultsMovesNoLeader(t *testing.T) {
 	}
 }
 
+// In this run, a stopping leader adds a member of LastKnownELR to its ISR, and that change also elects the member.
+func TestHandoverToANewISRMemberIsNoSurvivorElection(t *testing.T) {
+	opt := Options{Seed: 880019541, Events: 5000, Journal: true}
+	sim := simulator{blackouts: true}
+	if r := sim.run(t, opt); r.Err != nil {
+		sim.reportFailure(t, opt, r)
+	}
+}
+
 func runSeedRange(t *testing.T, first, n uint64) {
 	started := time.Now()
 	var total Counts
