@@ -281,6 +281,9 @@ func (w *randomCluster) processOutputs() {
 			if len(held) > 0 {
 				end.LastEpoch = held[len(held)-1]
 			}
+			if s, ok := w.table.Partition(id); ok {
+				end.CurrentLeaderEpoch = s.Epoch
+			}
 			resp.Ends = append(resp.Ends, end)
 		}
 		w.send(LogEnds{resp})

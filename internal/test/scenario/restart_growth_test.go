@@ -102,18 +102,25 @@ func TestStartCostStaysLevelOverRestarts(t *testing.T) {
 	withVoterCluster(t, 1, func(_ context.Context, t *testing.T, c *voterCluster) {
 		disk := &readMeter{FS: log.NewMemFS()}
 		c.disks[1] = disk
+		logs := newLogRecorder(slog.LevelInfo)
+		c.configure = func(cfg *samsa.Config) { cfg.Logger = slog.New(logs) }
+		snapshots := func() int { return logs.countMessages("metadata snapshot taken") }
 		var peaks [3]struct{ read, stored int64 }
 		for run := range len(peaks) * runsPerPeriod {
 			peak := &peaks[run/runsPerPeriod]
 			disk.bytes.Store(0)
+			before := snapshots()
 			c.startBrokers(testContext(t), 1)
 			synctest.Wait()
-			peak.read = max(peak.read, disk.bytes.Load())
+			if snapshots() == before { // a snapshot that happens to fall due verifies the log again
+				peak.read = max(peak.read, disk.bytes.Load())
+			}
 			c.churnTopics(testContext(t), 3)
 			c.closeBrokers(1)
 			peak.stored = max(peak.stored, treeSize(t, disk, "data"))
 		}
 		t.Logf("peak bytes: %+v", peaks)
+		require.Positive(t, peaks[2].read)
 		require.Less(t, peaks[2].read, peaks[0].read*3/2)
 		require.Less(t, peaks[2].stored, peaks[1].stored*5/4)
 	})

@@ -60,7 +60,7 @@ func (sim *simulation) fillDisks(restart bool) {
 		disk.Limit(1 << 30)
 		defer disk.Limit(-1)
 	}
-	for range 90 {
+	for range 160 { // more than a broker keeps free, including the space for handlers
 		sim.must(send())
 	}
 	sim.sleep(time.Minute)
