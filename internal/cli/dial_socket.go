@@ -51,8 +51,6 @@ func dialSocket(ctx context.Context, dir string) (*samsa.Client, error) {
 		return client, nil
 	}
 	switch isBrokerDir, _ := datadir.IsBrokerDir(log.OS(), dir); {
-	case errors.Is(err, samsa.ErrUnsupported):
-		return nil, err
 	case !errors.Is(err, adminsocket.ErrUnreachable):
 		return nil, fmt.Errorf("the broker in %s does not respond, or has not joined a cluster yet; see its log: %w", dir, err)
 	case errors.Is(err, fs.ErrPermission):

@@ -117,7 +117,8 @@ func (w *World) enableBlackouts() {
 // member that joins its ISR in the same change is no such election.
 func (o *invariantChecker) isSurvivorElection(id partition.ID, old, st *partition.State) bool {
 	forced := st.Recovering && (!old.Recovering || len(o.electionRequests[id]) > 0)
-	return o.w.config.survivorDelay > 0 && !forced && old.Leader == partition.NoBroker && slices.Contains(old.LastKnownELR, st.Leader) &&
+	handover := slices.Contains(st.ISR, old.Leader)
+	return o.w.config.survivorDelay > 0 && !forced && !handover && slices.Contains(old.LastKnownELR, st.Leader) &&
 		(len(old.ELR) > 0 || len(o.survivors(id, old)) < len(old.LastKnownELR))
 }
 

@@ -106,14 +106,17 @@ func TestStartCostStaysLevelOverRestarts(t *testing.T) {
 		c.configure = func(cfg *samsa.Config) { cfg.Logger = slog.New(logs) }
 		snapshots := func() int { return logs.countMessages("metadata snapshot taken") }
 		var peaks [3]struct{ read, stored int64 }
+		var readWithSnapshot int64 // by a start in which a snapshot falls due
 		for run := range len(peaks) * runsPerPeriod {
 			peak := &peaks[run/runsPerPeriod]
 			disk.bytes.Store(0)
 			before := snapshots()
 			c.startBrokers(testContext(t), 1)
 			synctest.Wait()
-			if snapshots() == before { // a snapshot that happens to fall due verifies the log again
+			if snapshots() == before {
 				peak.read = max(peak.read, disk.bytes.Load())
+			} else {
+				readWithSnapshot = max(readWithSnapshot, disk.bytes.Load())
 			}
 			c.churnTopics(testContext(t), 3)
 			c.closeBrokers(1)
@@ -122,6 +125,7 @@ func TestStartCostStaysLevelOverRestarts(t *testing.T) {
 		t.Logf("peak bytes: %+v", peaks)
 		require.Positive(t, peaks[2].read)
 		require.Less(t, peaks[2].read, peaks[0].read*3/2)
+		require.Less(t, readWithSnapshot, peaks[0].read*7/2, "a snapshot reads the log twice more, to verify it")
 		require.Less(t, peaks[2].stored, peaks[1].stored*5/4)
 	})
 }
