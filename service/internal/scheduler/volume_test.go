@@ -65,15 +65,23 @@ func TestOverdueJobsAreDeliveredAsFastInAnyOrder(t *testing.T) {
 	})
 }
 
+// Each round may read the whole table once. The commands therefore fit into one round and share one batch, or
+// the number of rounds would depend on a race with the producer.
 func TestJobsAreCanceledAsFastInAnyOrder(t *testing.T) {
+	const canceled = 1350
 	requireOrderIndependent(t, func(f *fixture, order func(int) int) func() {
 		f.sendMany(func(int) time.Duration { return day })
 		var commands []samsa.Record
-		for i := range manyJobs {
+		for i := range canceled {
 			commands = append(commands, samsa.Record{Topic: commandTopic, Value: jobtable.Command{Op: jobtable.Cancel, ID: fmt.Sprint(order(i))}.Encode()})
 		}
+		producer, err := f.client.NewProducer(samsa.ProducerConfig{})
+		f.NoError(err)
 		return func() {
-			for f.NoError(f.produce(commands...)); f.count() > 0; {
+			_, err := producer.SendTogether(f.ctx, commands)
+			f.NoError(err)
+			f.NoError(producer.Close())
+			for f.count() > manyJobs-canceled {
 				time.Sleep(100 * time.Millisecond)
 			}
 		}
