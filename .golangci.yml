@@ -76,17 +76,17 @@ linters:
         log:
           files: ["**/log/*.go", "**/log/vfs/*.go", "**/log/internal/**", "!$test"]
           list-mode: lax
-          allow: [github.com/samsalog/samsa/log/vfs, github.com/samsalog/samsa/log/internal, github.com/samsalog/samsa/internal/batchheader, github.com/samsalog/samsa/internal/journal, github.com/samsalog/samsa/internal/removal, github.com/samsalog/samsa/internal/base/osfile, github.com/samsalog/samsa/internal/base/sysmem, github.com/samsalog/samsa/internal/base/workdir]
+          allow: [github.com/samsalog/samsa/log/vfs, github.com/samsalog/samsa/log/internal, github.com/samsalog/samsa/log/batchheader, github.com/samsalog/samsa/log/journal, github.com/samsalog/samsa/log/removal, github.com/samsalog/samsa/internal/base/osfile, github.com/samsalog/samsa/internal/base/sysmem, github.com/samsalog/samsa/internal/base/workdir]
           deny:
             - pkg: github.com/samsalog/samsa
               desc: package log depends only on its own subpackages, batchheader, the journal, the removal queue, osfile, sysmem and workdir
         leaves:
-          files: ["**/transport/*.go", "**/transport/wire/*.go", "**/internal/base/metrics/*.go", "!$test"]
+          files: ["**/transport/*.go", "**/internal/base/wire/*.go", "**/internal/base/metrics/*.go", "!$test"]
           deny:
             - pkg: github.com/samsalog/samsa
               desc: this package is a leaf
         topics:
-          files: ["**/internal/topics/*.go", "!$test"]
+          files: ["**/partition/topics/*.go", "!$test"]
           list-mode: lax
           allow: [github.com/samsalog/samsa/partition$]
           deny:

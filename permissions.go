@@ -7,11 +7,11 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/acl/grant"
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/grant"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/transport"
 )
 

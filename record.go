@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/notbefore"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/notbefore"
 	"github.com/samsalog/samsa/partition/produce"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/metrics"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/replica/node"
 )

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/jsoncodec"
-	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/cluster/table"
 	"github.com/samsalog/samsa/partition"

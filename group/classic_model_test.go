@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // The model runs classic clients, eager, cooperative and static, beside Samsa consumers. Clients

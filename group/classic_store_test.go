@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/partition"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/group/classic"
 )
 
 // A restarted classic client replaces a member that was never marked as away, so its options equal

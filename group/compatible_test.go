@@ -3,9 +3,9 @@ package group
 import (
 	"testing"
 
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
 func TestMessagesDecodeAcrossReleases(t *testing.T) {

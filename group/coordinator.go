@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/share"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/share"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // While a group has members, a non-member may delete only the commits of topics to which none of them

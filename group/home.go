@@ -3,9 +3,9 @@ package group
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A Home identifies the broker process in which a member's client is embedded, by data directory

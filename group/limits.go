@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // A coordinator reserves the growth that a request can cause before it handles the request, and reports

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/stretchr/testify/require"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/partition"
 )
 

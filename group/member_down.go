@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/times"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // describeDownMembers sets DownBroker and SessionLeft for the members of info that went down with

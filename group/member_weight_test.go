@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/group/classic"
 )
 
 func TestMemberWeightCountsTheDataOfAClassicClient(t *testing.T) {

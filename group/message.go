@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A MemberEpoch is the epoch of one member. Member epochs are derived from the group's assignment

@@ -13,11 +13,11 @@ var tryMistakes = flag.Bool("mistakes", false, "build the tests with planted bug
 // Service, so direct tests must detect them, on both sides of coordinator.Host.
 var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
 	{Name: "markers leave before the verdict is committed", Test: "SendsMarkersAfterVerdictIsCommitted",
-		Edits: overlay.Replace("internal/coordinator/sequencer.go", "s.host.SendMarkers(s.end,", "s.host.SendMarkers(0,")},
+		Edits: overlay.Replace("group/coordinator/sequencer.go", "s.host.SendMarkers(s.end,", "s.host.SendMarkers(0,")},
 	{Name: "a requested barrier is not appended", Test: "RefusesTransactionOnlyAfterBarrier",
-		Edits: overlay.Replace("internal/coordinator/transactions.go", "if out.Barrier", "@ && false")},
+		Edits: overlay.Replace("group/coordinator/transactions.go", "if out.Barrier", "@ && false")},
 	{Name: "an orphan is declared without a barrier", Test: "DeclaresOrphanOnlyAfterBarrier",
-		Edits: overlay.Replace("internal/coordinator/transactions.go", "t.sequencer.barrier()\n\t\tt.sequencer.Reply(token, txn.ResolveResponse{})", "if true { t.sequencer.Reply(token, txn.ResolveResponse{}); return }; @")},
+		Edits: overlay.Replace("group/coordinator/transactions.go", "t.sequencer.barrier()\n\t\tt.sequencer.Reply(token, txn.ResolveResponse{})", "if true { t.sequencer.Reply(token, txn.ResolveResponse{}); return }; @")},
 
 	{Name: "the host sends markers at once", Test: "SendsMarkersAfterVerdictIsCommitted",
 		Edits: overlay.Replace("group/service_host.go", "h.t, end)", "h.t, 0)")},

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Group record format

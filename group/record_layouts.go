@@ -1,11 +1,11 @@
 package group
 
 import (
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/share"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A stateRecord is a record of a group's or member's state: any record but a commit or a

@@ -3,10 +3,10 @@ package group
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // IsRequeueTopic reports whether topic is one that package service/handle uses for dead letters

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/classic"
 )
 
 // Every member sends commits and heartbeats all the time, so a step that visited all members or

@@ -9,17 +9,17 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/coordinator"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/coordinator"
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // A ServiceConfig configures a [Service]. The zero value is valid.

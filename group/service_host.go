@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/samsalog/samsa/internal/coordinator"
+	"github.com/samsalog/samsa/group/coordinator"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 )
 

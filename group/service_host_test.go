@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/coordinator"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/coordinator"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/partition"
 )
 

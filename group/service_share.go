@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/partition"
 )
 

@@ -3,7 +3,7 @@ package group
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/partition"
 )
 

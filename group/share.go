@@ -3,13 +3,13 @@ package group
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/share"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/share"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // A name belongs either to a consumer group or to a share group. For the latter, the coordinator hosts a share.Group,

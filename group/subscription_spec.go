@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // Members resolve their patterns themselves, and subscribe to names. They also report the patterns,

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"

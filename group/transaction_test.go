@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"

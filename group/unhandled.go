@@ -3,12 +3,12 @@ package group
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/handlercommit"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // Positions summarizes the progress of all groups, for a broker that is about to delete records.

@@ -3,12 +3,12 @@ package group
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A description is the reply of the task that serves [Service.Describe].

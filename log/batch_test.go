@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 func goldenBatch() Batch {

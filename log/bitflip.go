@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 	"path/filepath"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // maxCorrectableBytes bounds the risk of a false correction. CRC-32C has a Hamming distance of 4 at this

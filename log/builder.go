@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // A Builder encodes records into a batch. The zero value is an empty batch, ready to use.

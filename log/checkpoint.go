@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log/journal"
 )
 
 // Flush checkpoint format, versions 1 and 2

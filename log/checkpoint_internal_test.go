@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log/journal"
 )
 
 func FuzzSlots(f *testing.F) {

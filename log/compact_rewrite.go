@@ -6,7 +6,7 @@ import (
 	"iter"
 	"math"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // compactionParams holds the inputs for rewriting batches in one compaction pass.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/samsalog/samsa/internal/base/sysmem"
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/samsalog/samsa/log/internal/compress"
 )
 

@@ -20,8 +20,8 @@ import (
 	"github.com/pierrec/lz4/v4"
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/batchheader"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/samsalog/samsa/log/internal/compress"
 )
 

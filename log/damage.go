@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // A DamagedRange covers all invalid batches of one segment, and any intact ones between them. It has the

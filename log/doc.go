@@ -89,7 +89,7 @@ package log
 //
 //   - Appending: append.go
 //   - Deduplication, and its memory budget: producer_state.go, producer_budget.go
-//   - Sharing an fsync with other logs: journal.go, and package internal/journal
+//   - Sharing an fsync with other logs: journal.go, and package log/journal
 //   - Writing the segment behind the journal: write_buffer.go
 //   - Compaction: compact.go; which segments to rewrite, compact_select.go; many keys, compact_spill.go
 //   - A full disk: space.go, compact_space.go

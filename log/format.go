@@ -4,12 +4,12 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // Batch format: Kafka's RecordBatch, version 2
 //
-// A batch is a header, which package internal/batchheader describes, followed by records. A varint is
+// A batch is a header, which package log/batchheader describes, followed by records. A varint is
 // zig-zag encoded, with 7 bits in each byte.
 //
 // A record consists of:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // The files in testdata/golden pin the formats that existing logs contain. If one of these tests

@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log/journal"
 )
 
-// Most tests of a log with a journal are in internal/journal.
+// Most tests of a log with a journal are in log/journal.
 
 func TestJournalMemberStagesOneContiguousEntry(t *testing.T) {
 	first, second := &segment{baseOffset: 1}, &segment{baseOffset: 2}

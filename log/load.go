@@ -5,7 +5,7 @@ import (
 	"math"
 	"sync"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 const (

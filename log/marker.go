@@ -3,7 +3,7 @@ package log
 import (
 	"encoding/binary"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // A Marker ends a producer's transaction in one log. It is stored as Kafka's control batch: one

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/base/workdir"
-	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log/internal/fsutil"
+	"github.com/samsalog/samsa/log/journal"
 )
 
 // Recovery reports what [Open] found.

@@ -3,7 +3,7 @@ package log
 import (
 	"testing"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/stretchr/testify/require"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"sort"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // Read returns whole batches, starting with the one that contains from, whose offsets are all below

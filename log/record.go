@@ -3,7 +3,7 @@ package log
 import (
 	"iter"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // An Offset is the position of a record in its partition. Offsets start at 0, increase by one for

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log/journal"
 )
 
 // Repairs reports the result of [Repair].

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/removal"
+	"github.com/samsalog/samsa/log/removal"
 )
 
 // Retention is a retention policy. Segments are removed whole, oldest first.

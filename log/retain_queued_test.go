@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/removal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/log/removal"
 )
 
 // queueingFS is the file system of a broker that removes files in the background.

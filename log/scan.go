@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 const scanBufferSize = 256 << 10

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log/journal"
 )
 
 // A FileVisitor receives a file whose content is also in memory. Until it returns, it may call verify, which

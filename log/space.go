@@ -6,9 +6,9 @@ import (
 	"math"
 	"sync/atomic"
 
-	"github.com/samsalog/samsa/internal/journal"
-	"github.com/samsalog/samsa/internal/removal"
 	"github.com/samsalog/samsa/log/internal/fsutil"
+	"github.com/samsalog/samsa/log/journal"
+	"github.com/samsalog/samsa/log/removal"
 )
 
 // A Space keeps a reserve of free disk space. A log needs the reserve for its checkpoints and for a

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // goldenTransactions returns a table with a dropped abort, a listed abort whose marker is not

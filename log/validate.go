@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // MaxHeaders is the maximum number of headers in a new record. It exists because an empty header

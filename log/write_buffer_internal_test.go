@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Most tests of the write buffer are in internal/journal.
+// Most tests of the write buffer are in log/journal.
 
 func newBufferedFile(t *testing.T, written, buffered string) *bufferedFile {
 	file, err := NewMemFS().Create("segment")

@@ -3,8 +3,8 @@ package offsets
 import (
 	"testing"
 
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
 func TestMessagesDecodeAcrossReleases(t *testing.T) {

@@ -1,9 +1,9 @@
 package offsets
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Messages between a client and its group's coordinator.

@@ -1,9 +1,9 @@
 package partition
 
 import (
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // ChangeACLs is the [Record] that changes the cluster's ACLs, its super users or their enforcement. It is

@@ -3,8 +3,8 @@ package partition
 import (
 	"testing"
 
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/stretchr/testify/require"
 )
 

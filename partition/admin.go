@@ -1,8 +1,8 @@
 package partition
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Admin requests, which are sent to the controller. The response to each is a [ChangeResponse]. The

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // An entry of the metadata log is a list of records:
@@ -41,7 +41,7 @@ import (
 //	    22 ConfirmDeletions broker int32, through int64; likewise
 //	    23 BeginOutage      broker int32, epoch int64; likewise
 //	    24 EndOutages       leader int32; likewise
-//	    25 ChangeACLs       blob with a change (internal/acl/codec.go); from level 10 on
+//	    25 ChangeACLs       blob with a change (partition/acl/codec.go); from level 10 on
 //	    26 CreateTopic      as type 16; from level 14 on, if the topic has KeyHistory
 //	    27 ChangeTopic      as type 17, then KeyHistory bool for each config; likewise
 //	    28 RestoreTopic     as type 18; likewise

@@ -3,7 +3,7 @@ package partition
 import (
 	"time"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // The cleanup settings of a topic are encoded apart from the rest of its configuration, and only

@@ -3,7 +3,7 @@ package partition
 import (
 	"math"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // The original encoding of a topic configuration has no KeyHash. To stay compatible with earlier

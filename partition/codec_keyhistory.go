@@ -1,6 +1,6 @@
 package partition
 
-import "github.com/samsalog/samsa/transport/wire"
+import "github.com/samsalog/samsa/internal/base/wire"
 
 // KeyHistory is encoded as the type of a record, or in an optional field of a message, so that all
 // other topics keep the bytes that earlier releases read.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A message is encoded as its fields in declaration order. Integers have the width of their types,

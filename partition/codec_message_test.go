@@ -3,9 +3,9 @@ package partition
 import (
 	"testing"
 
+	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
-	"github.com/samsalog/samsa/transport/wire/wiretest"
 	"github.com/stretchr/testify/require"
 )
 

@@ -1,8 +1,8 @@
 package partition
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // MaxListedProducers limits the length of [InfoResponse].Producers.

@@ -3,7 +3,7 @@ package partition
 import (
 	"time"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // The additions of metadata level 6 are encoded apart from the rest of a topic, and only if

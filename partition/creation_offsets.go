@@ -3,8 +3,8 @@ package partition
 import (
 	"fmt"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // partitionCreationOffsets maps each topic to the offsets of the metadata entries that created its

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A topic that a snapshot lacks was either deleted, or lost by voters that started from an old copy.

@@ -1,8 +1,8 @@
 package partition
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // EnableTransactionsRequest is for 0.9.0 only, whose brokers send it below metadata level 8. It has the

@@ -3,8 +3,8 @@ package partition
 import (
 	"strconv"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // A Code is an error code in the protocol between brokers and clients. The numbers are part of the

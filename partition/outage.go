@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // An outage lists the in-sync replicas of a partition whose brokers have been fenced or restarted

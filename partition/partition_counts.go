@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // PartitionCounts returns, for each compacted topic with several partitions, all numbers of

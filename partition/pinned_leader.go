@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // PinnedLeader returns the broker that an operator has chosen to lead a partition, or NoBroker. The

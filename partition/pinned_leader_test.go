@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // newTableWithPin returns a table with one partition, whose second replica is the pinned leader.

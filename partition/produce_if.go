@@ -1,8 +1,8 @@
 package partition
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // ProduceIfRequest appends one batch only if the partition ends at ExpectedEnd. Acks must be

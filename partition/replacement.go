@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // defaultReplacementRate is the copy rate of a replacement, in bytes per second, unless the last

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 const minEncodedHistorySize = 16 + 2*4 + 1

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // newResizedTable returns a table in a running resize that has changed its only topic.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // A restore creates topics with the IDs that they had in another cluster, and with a mark that

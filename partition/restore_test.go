@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/stretchr/testify/require"
 )
 

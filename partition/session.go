@@ -3,8 +3,8 @@ package partition
 import (
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Fetch session messages (KIP-227). The broker remembers the partitions that a consumer has

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A metadata snapshot stores a whole [Table]. Its records describe the current state, not the
@@ -41,7 +41,7 @@ import (
 //	                int64; sorted by broker; follows the placements
 //	    15 outage   id, replicas: uvarint and that many int32, readmitted int32; sorted by ID;
 //	                follows the type 14 records
-//	    16 ACLs     changed at int64, policy (internal/acl/codec.go); follows the outages, and is
+//	    16 ACLs     changed at int64, policy (partition/acl/codec.go); follows the outages, and is
 //	                omitted if the cluster has never had a policy
 //	    17 topic    as type 11; replaces types 2, 5, 6 and 11 if the topic has KeyHistory
 //

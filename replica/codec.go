@@ -3,9 +3,9 @@ package replica
 import (
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Decoding limits, which are far above the needs of any real cluster, and encoded sizes.
@@ -70,7 +70,7 @@ func (m *FetchRequest) encodeThrottled(w *wire.Writer) {
 	}
 }
 
-// decodeOptionalField skips field 3, the padding of a probe; see package internal/connectivity.
+// decodeOptionalField skips field 3, the padding of a probe; see package replica/connectivity.
 func (m *FetchRequest) decodeOptionalField(field int, r *wire.Reader) {
 	switch field {
 	case 1:

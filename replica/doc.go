@@ -76,7 +76,7 @@
 //   - A broker acts as leader only if it is not fenced and has applied its own registration. A
 //     restarted broker must not continue in a leader epoch of its previous process.
 //   - It passes on a fetch only from the follower's registered incarnation; see package
-//     internal/identity.
+//     replica/identity.
 //   - The caller starts the epoch in the log before it creates a Leader, and steps [Flushed] once
 //     right afterwards. If the leader is the only member of the maximal ISR, this advances the high
 //     watermark.

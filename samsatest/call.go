@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 )
 
 // A call is one invocation of a function or method that takes a testing.TB.

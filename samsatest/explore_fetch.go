@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // This file injects the faults at the records that Kafka clients fetch. Their calls of the application are invisible, so

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // This file injects the kinds of [Rebalance].

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 )
 
 // This file injects the faults at the requests to dependencies.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // The report has this many events on either side of the first fault.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // This file injects the faults at sends, commits and transactions.

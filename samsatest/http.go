@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/callback"
 )
 
 // RoundTripper returns a transport for an [http.Client] that passes each request to h, as a [Request], whatever its URL.

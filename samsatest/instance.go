@@ -13,9 +13,9 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/transport"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A missing topic counts as forgotten once nothing is active that could be about to create it. A

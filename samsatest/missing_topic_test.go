@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sample"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/test/sample"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 )
 
 // In real time, a service is also silent or late while its process is not running: the machine is busy, or the

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // Request makes one request to a fake, such as a database or an API, a point for the faults of [Explore]. effect does the

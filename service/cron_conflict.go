@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 

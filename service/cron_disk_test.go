@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log/vfs"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 func TestCronSlotsButNoLargeRecordsUseTheDiskHeadroom(t *testing.T) {

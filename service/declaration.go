@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/host"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 const defaultPartitions = topics.AppPartitions

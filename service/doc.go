@@ -98,6 +98,6 @@ package service
 
 // Source files by subject:
 //
-//   - Which declared settings an App applies: reconcile_unused.go, which extends the rule of package internal/topics
+//   - Which declared settings an App applies: reconcile_unused.go, which extends the rule of package partition/topics
 //   - The order of jobs within a key: job_order.go
 //   - Enqueuing the slots of a cron job: cron_enqueuer.go

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/host"
 	"github.com/samsalog/samsa/service/internal/sharedport"
 	"github.com/samsalog/samsa/service/ops"

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/host"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log/vfs"
 )

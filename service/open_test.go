@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"

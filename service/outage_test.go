@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup/storetest"

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/callback"
 )
 
 // A stage is a set of parts that stop together. The stages stop in this order, so that each can use the

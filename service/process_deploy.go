@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/service/internal/rename"
 )
 

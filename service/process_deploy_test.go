@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/callback"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/process"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
 )

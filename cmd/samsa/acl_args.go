@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/acl/grant"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/grant"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // aclKeywords lists the values of the acl commands' arguments, by placeholder.

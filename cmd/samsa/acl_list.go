@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/acl/grant"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/grant"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 const (

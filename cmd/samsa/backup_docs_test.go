@@ -13,7 +13,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/tcp"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // A command is one subcommand of the program.

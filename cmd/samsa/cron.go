@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/jobs"
 )
 

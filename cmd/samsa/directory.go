@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/journal"
 	"github.com/samsalog/samsa/replica/datadir"
 )
 

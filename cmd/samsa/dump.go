@@ -12,8 +12,8 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/osfile"
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/journal"
 )
 
 func dumpRecords(f *flagSet) func(*invocation) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport/tcp"
 )

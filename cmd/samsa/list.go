@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/health"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/handlercommit"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
 func resetGroup(f *flagSet) func(*invocation) error {

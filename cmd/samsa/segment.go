@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/base/osfile"
-	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 const readBufferSize = 256 << 10

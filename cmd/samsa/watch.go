@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // watchInterval is the time between refreshes with -watch.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/stretchr/testify/require"
 )
 

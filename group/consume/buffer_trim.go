@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // A handler pauses a backlog after every hundred records or so, and a leader returns only whole batches.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // Start selects where to start reading a partition that has no committed offset. It also applies

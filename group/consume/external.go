@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )

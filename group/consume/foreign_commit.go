@@ -1,10 +1,10 @@
 package consume
 
 import (
-	"github.com/samsalog/samsa/internal/callback"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // inspectCommit warns if a plain consumer starts at a commit that a process has taken over. For a

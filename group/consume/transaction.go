@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/caller"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/transport"
 )
 

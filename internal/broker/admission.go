@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/replica/quorum"
 	"github.com/samsalog/samsa/transport"

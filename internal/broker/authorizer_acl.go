@@ -3,10 +3,10 @@ package broker
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/caller"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/transport"
 )
 

@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 )
 

@@ -7,15 +7,15 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/internal/broker/sharegroup"
-	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/node"
 )

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/replica/control"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/quorum"

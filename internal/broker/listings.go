@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // The filters in this file remove the resources that the ACLs do not let a client describe. They copy

@@ -8,8 +8,8 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/replica/quorum"
 	"github.com/samsalog/samsa/transport"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/identity"
+	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/transport"
 )

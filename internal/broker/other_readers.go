@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A client may free the ID of a job that a group has discarded only if no other group reads the job's topic. The

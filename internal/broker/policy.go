@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/keyhistory"
-	"github.com/samsalog/samsa/internal/keylookup"
+	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/keyhistory"
+	"github.com/samsalog/samsa/partition/keylookup"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // An authorizationPolicy decides whether a client may make a request. It must not modify req, which

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // authorizeCommit leaves the topics of a member's commit to [Server.handleCommitUnderACLs].

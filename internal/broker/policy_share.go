@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // These policies apply to a Kafka listener whose client is from samsa.Dial. They require what the listener requires

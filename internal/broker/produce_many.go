@@ -3,9 +3,9 @@ package broker
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/multiproduce"
 	"github.com/samsalog/samsa/transport"
 )
 

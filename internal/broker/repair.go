@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/repair"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/repair"
 )
 
 // Like a restore, a repair bypasses the checks of producers.

@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/share"
 )
 
 // ShareGroup handles a heartbeat or an admin request of a share group.

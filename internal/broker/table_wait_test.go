@@ -10,13 +10,13 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/fetchbudget"
-	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/delta"
 	"github.com/samsalog/samsa/transport"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // ParsePrincipal returns the form "User:NAME" of a principal. After "User:", it accepts any name. Without that,

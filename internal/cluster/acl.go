@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // describeACLsTimeout limits one attempt to fetch the policy, before another broker is tried.

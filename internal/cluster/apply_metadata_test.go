@@ -1,8 +1,8 @@
 package cluster
 
 import (
-	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/delta"
 )
 
 // applyMetadata installs a complete image if it supersedes the current one, and reports whether it did.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/transport"
 )
 

@@ -3,9 +3,9 @@ package cluster
 import (
 	"cmp"
 
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // CheckACLs is [acl.Policy.Check] with the rules that involve a second resource: Create on the cluster covers

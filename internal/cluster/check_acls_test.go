@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/acl/grant"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/grant"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // readPolicy returns ACLs for ann. A name may end in "**", and a leading "!" denies it.

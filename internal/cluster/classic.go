@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 )

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // If a partition loses records, new ones get their offsets, and only a commit's leader epoch shows

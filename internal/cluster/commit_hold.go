@@ -3,8 +3,8 @@ package cluster
 import (
 	"context"
 
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 )
 

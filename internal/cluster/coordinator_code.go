@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/share"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/share"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )

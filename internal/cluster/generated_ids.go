@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // This file has the parts of rule T11 of package txn that brokers and Kafka listeners share.

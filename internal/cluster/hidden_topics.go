@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/delta"
 )
 
 // The metadata of a dialled client omits the topics that the ACLs do not let it describe. Clients react to a

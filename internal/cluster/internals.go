@@ -5,8 +5,8 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/transport"
 )
 

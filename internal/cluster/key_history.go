@@ -8,11 +8,11 @@ import (
 	"iter"
 
 	"github.com/samsalog/samsa/group/consume"
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/keyhistory"
 )
 
 // History yields the committed records of a key from an offset on, in a topic with KeyHistory. An error is its last

@@ -3,8 +3,8 @@ package cluster
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/keyhistory"
 )
 
 // ReadHistoryPage returns the first committed records of a key with offsets in [from, until), in a

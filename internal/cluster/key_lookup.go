@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/keylookup"
 )
 
 // HighWatermark, as the MinOffset of a [KeyQuery], selects everything that was committed before the call.

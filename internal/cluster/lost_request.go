@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // Dependencies are the parts of the cluster that a call waits for. A topic that the view lacks implies

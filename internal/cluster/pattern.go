@@ -9,9 +9,9 @@ import (
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // forbiddenRecheckInterval is how often a consumer checks whether it may read a forbidden topic now.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/parallel"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"

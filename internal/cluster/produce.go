@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Produce implements [produce.Cluster].

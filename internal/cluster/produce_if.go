@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/transport"
 )

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/delta"
-	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/delta"
+	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/transport"
 )
 

@@ -14,12 +14,12 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/busy"
 	"github.com/samsalog/samsa/internal/base/idle"
-	"github.com/samsalog/samsa/internal/delta"
-	"github.com/samsalog/samsa/internal/identity"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/delta"
+	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/transport"
 )
 

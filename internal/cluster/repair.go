@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/repair"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/repair"
 )
 
 // Repair sends a request to the sole replica of a partition, once. The broker may read its whole log

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A dialled client outlives a cluster that loses all its disks. The new cluster has another ID, and

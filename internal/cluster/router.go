@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/base/span"
 	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/internal/base/wallclock"
 	"github.com/samsalog/samsa/internal/optional"
@@ -19,7 +20,6 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/span"
 )
 
 // ErrClosed is returned by calls on a closed client.

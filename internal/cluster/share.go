@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/partition"
 )
 

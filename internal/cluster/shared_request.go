@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/stack"
-	"github.com/samsalog/samsa/internal/multiproduce"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/multiproduce"
 	"github.com/samsalog/samsa/partition/pace"
 	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/transport"

@@ -3,8 +3,8 @@ package cluster
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // TopicConfig returns the configuration of a topic in the cached metadata.

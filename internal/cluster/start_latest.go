@@ -9,12 +9,12 @@ import (
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/base/parallel"
-	"github.com/samsalog/samsa/internal/delta"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/delta"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // baselineTimeout limits how long the creation of a consumer waits for current metadata and offsets.

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // StoredPolicy is [Router.Policy] for a broker's own client that must not wait. Unless current is true, the

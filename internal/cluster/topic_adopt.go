@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // Adopt takes over a dead-letter or requeue topic that somebody else has created, such as a reader that started before

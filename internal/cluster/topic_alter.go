@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // AlterTopic applies the non-zero fields of cfg to the topic cfg.Name.

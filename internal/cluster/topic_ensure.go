@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // optionalRaiseTimeout limits how long a change that keeps no records can delay [Router.EnsureTopic].

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // AddPartitions is [Router.Grow] for applications. It refuses what [Router.CheckGrowth] refuses.

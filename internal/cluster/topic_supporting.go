@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // EnsureSupporting creates one of Samsa's own topics, with [Router.FollowSources] for the topics that sources

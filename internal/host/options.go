@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/cli/backupcmd"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/transport/tcp"
 )

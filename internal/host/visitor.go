@@ -8,9 +8,9 @@ import (
 	"net/http"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/transport"
 )
 

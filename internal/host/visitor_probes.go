@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // RestrictProbes applies the ACLs to [Probes], whose responses may name any topic or group. A visitor who may

@@ -3,9 +3,9 @@ package kafka
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

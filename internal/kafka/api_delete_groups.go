@@ -3,7 +3,7 @@ package kafka
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -3,7 +3,7 @@ package kafka
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/kafka/sasl"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

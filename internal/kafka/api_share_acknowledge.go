@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

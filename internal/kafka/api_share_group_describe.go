@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
-	"github.com/samsalog/samsa/internal/topics"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -1,6 +1,6 @@
 package kafka
 
-import "github.com/samsalog/samsa/internal/acl"
+import "github.com/samsalog/samsa/partition/acl"
 
 // supportedOperations lists the operations that Kafka reports for each type of resource (KIP-430).
 var supportedOperations = map[acl.ResourceType][]acl.Operation{

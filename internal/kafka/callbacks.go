@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/kafka/sasl"
 )
 

@@ -18,10 +18,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/cork"
 	"github.com/samsalog/samsa/internal/base/fetchbudget"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/transport"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 const (

@@ -1,8 +1,8 @@
 package kafka
 
 import (
-	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
 	"github.com/samsalog/samsa/service/health"

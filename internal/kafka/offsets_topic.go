@@ -3,11 +3,11 @@ package kafka
 import (
 	"encoding/binary"
 
-	"github.com/samsalog/samsa/internal/batchheader"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

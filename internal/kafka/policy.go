@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

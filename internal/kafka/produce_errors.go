@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/samsalog/samsa/internal/batchheader"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
-	"github.com/samsalog/samsa/internal/keyhistory"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/keyhistory"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

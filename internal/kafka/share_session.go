@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
-	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/partition"
 )
 

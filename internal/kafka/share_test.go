@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
-	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/partition"
 )
 

@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 
 	"github.com/samsalog/samsa/internal/base/idle"
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // A MetadataCache is a produce.Cluster that serves topic lookups from local metadata, without

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/partition"
 )
 

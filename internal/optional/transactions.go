@@ -3,7 +3,7 @@ package optional
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
 )
 
 // MarkerBatching is a group.TransactionPeers that delivers the markers of rule T14 of package txn.

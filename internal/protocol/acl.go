@@ -1,10 +1,10 @@
 package protocol
 
 import (
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // DescribeACLsRequest is the request of [DescribeACLs].

@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // These are the limits of the strings in a [BackupReport], in bytes.

@@ -1,9 +1,9 @@
 package protocol
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // CommittedEndRequest is the request of [FindCommittedEnd].

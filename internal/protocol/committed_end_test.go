@@ -5,10 +5,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/keylookup"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire/wiretest"
+	"github.com/samsalog/samsa/partition/keylookup"
 )
 
 func roundTrip(t *testing.T, message wiretest.Message, want any) wiretest.Message {

@@ -1,8 +1,8 @@
 package protocol
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // EnvelopeRequest is the request of [Envelope].

@@ -1,8 +1,8 @@
 package protocol
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // LeaderInfo is [PartitionInfo] with a further optional field, which earlier releases and the adapter for Kafka skip.

@@ -3,9 +3,9 @@ package protocol
 import (
 	"math"
 
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // SyncRequest is the request of [SyncMetadata]. If it has an Operation, it is denied unless the latest ACLs

@@ -3,8 +3,8 @@ package protocol
 import (
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // FirstClientKind is the lowest kind of a [Method]. Lower kinds belong to the messages between

@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
 func TestOtherReadersMessagesStayCompatible(t *testing.T) {

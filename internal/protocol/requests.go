@@ -2,18 +2,18 @@ package protocol
 
 import (
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/share"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/upgrade"
-	"github.com/samsalog/samsa/internal/classic"
-	"github.com/samsalog/samsa/internal/delta"
-	"github.com/samsalog/samsa/internal/keyhistory"
-	"github.com/samsalog/samsa/internal/keylookup"
-	"github.com/samsalog/samsa/internal/multiproduce"
-	"github.com/samsalog/samsa/internal/repair"
-	"github.com/samsalog/samsa/internal/share"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
+	"github.com/samsalog/samsa/partition/delta"
+	"github.com/samsalog/samsa/partition/keyhistory"
+	"github.com/samsalog/samsa/partition/keylookup"
+	"github.com/samsalog/samsa/partition/multiproduce"
+	"github.com/samsalog/samsa/replica/repair"
 	"github.com/samsalog/samsa/transport"
 )
 

@@ -4,10 +4,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/limits"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // BrokerStatusRequest is the request of [BrokerStatus].

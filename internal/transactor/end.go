@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/transport"

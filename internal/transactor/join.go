@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/partition"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"sync"
 
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // A sizeLimit is the lowest [partition.ProduceResponse.TransactionBytes] that one transaction has received.

@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/base/sysmem"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // Client returns the internals of a client, or the zero value if it is nil.

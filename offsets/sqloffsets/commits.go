@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/callback"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/internal/base/callback"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
 // checkCommits fails if the group has made progress without the database, as a plain handler or

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )

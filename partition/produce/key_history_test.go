@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
+	"github.com/samsalog/samsa/partition/keyhistory"
 )
 
 func newEvents(n, valueBytes int) []Record {

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/samsalog/samsa/internal/notbefore"
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/notbefore"
 )
 
 // validateSchedule rejects a scheduled record that its topic could delete before it is due. A

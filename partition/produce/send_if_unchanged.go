@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/keyhistory"
 	"github.com/samsalog/samsa/partition/window"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/connectivity"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/connectivity"
 )
 
 // This file replaces leaders and controllers that other brokers cannot reach (rules C31 and C32).

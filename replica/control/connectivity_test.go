@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/connectivity"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/replica/connectivity"
 )
 
 func linkReport(reachable, unreachable []partition.BrokerID) *connectivity.Report {

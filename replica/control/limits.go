@@ -1,8 +1,8 @@
 package control
 
 import (
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // assumedPartitionLimit is a load that any broker can take, so that ordinary requests to a new controller

@@ -1,9 +1,9 @@
 package control
 
 import (
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // clusterTotals holds the sums over all topics that the creation of a topic needs.

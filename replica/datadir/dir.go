@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/samsalog/samsa/internal/journal"
-	"github.com/samsalog/samsa/internal/removal"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/journal"
+	"github.com/samsalog/samsa/log/removal"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/bitflip"
 )

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/journal"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // An Inventory lists the contents of a stopped broker's directory.

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/journal"
 	"github.com/samsalog/samsa/partition"
 )
 

@@ -3,9 +3,9 @@ package datadir
 import (
 	"path/filepath"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Each partition's directory has a label, in the file

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A replica directory that has disappeared may have held acknowledged records, whereas one that was

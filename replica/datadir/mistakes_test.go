@@ -10,7 +10,7 @@ import (
 var tryMistakes = flag.Bool("mistakes", false, "build the tests with planted bugs, and require that each is detected")
 
 const (
-	taskSource = "internal/removal/task.go"
+	taskSource = "log/removal/task.go"
 	crashTest  = "QueuedRemovalSurvives"
 )
 

@@ -3,8 +3,8 @@ package datadir
 import (
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/journal"
 	"github.com/samsalog/samsa/replica"
 )
 

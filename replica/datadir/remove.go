@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/samsalog/samsa/internal/journal"
-	"github.com/samsalog/samsa/internal/removal"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/journal"
+	"github.com/samsalog/samsa/log/removal"
 	"github.com/samsalog/samsa/partition"
 )
 

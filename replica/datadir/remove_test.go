@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/removal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/log/removal"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 )

@@ -1,6 +1,6 @@
 package node
 
-import "github.com/samsalog/samsa/internal/acl"
+import "github.com/samsalog/samsa/partition/acl"
 
 // publishedACLs holds the results of [Node.ACLs].
 type publishedACLs struct {

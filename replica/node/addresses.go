@@ -1,9 +1,9 @@
 package node
 
 import (
-	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/identity"
 )
 
 // A cluster that has moved may be a copy, whose metadata has the addresses of the original. So all

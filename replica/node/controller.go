@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/idle"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"

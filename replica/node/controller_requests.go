@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 func (d *controllerRunner) handleRegister(ctx context.Context, head []byte, w *wire.Writer) error {

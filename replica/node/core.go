@@ -10,7 +10,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/busy"
 	"github.com/samsalog/samsa/internal/base/sysmem"
-	"github.com/samsalog/samsa/internal/removal"
+	"github.com/samsalog/samsa/log/removal"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/keyindex"
 	"github.com/samsalog/samsa/replica/quorum"

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/busy"
-	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/identity"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // This file implements in-process replication. If a leader and its follower are in the same

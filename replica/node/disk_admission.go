@@ -5,13 +5,13 @@ import (
 	"math"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // New work is refused before the space is gone that handlers need to finish old work. As a disk fills up, a

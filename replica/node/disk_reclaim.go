@@ -7,8 +7,8 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/diskspace"
+	"github.com/samsalog/samsa/replica/internal/local"
 	"github.com/samsalog/samsa/replica/internal/retention"
-	"github.com/samsalog/samsa/replica/local"
 )
 
 // reclaimSegmentsIfDiskLow applies RetentionBytes within the oldest segment of each log, and frees the space

@@ -9,12 +9,12 @@ import (
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/fetchbudget"
 	"github.com/samsalog/samsa/internal/base/idle"
-	"github.com/samsalog/samsa/internal/connectivity"
-	"github.com/samsalog/samsa/internal/identity"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/local"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/replica/connectivity"
+	"github.com/samsalog/samsa/replica/identity"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // fetchBuffers holds a follower's fetch request and its response. It is reused between fetches.

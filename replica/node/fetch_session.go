@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // fetchSession holds the partitions for which one follower or consumer is waiting for updates,

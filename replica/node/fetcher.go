@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/stack"
-	"github.com/samsalog/samsa/internal/connectivity"
-	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/starvation"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
+	"github.com/samsalog/samsa/partition/starvation"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/connectivity"
 	"github.com/samsalog/samsa/replica/internal/catchup"
 )
 

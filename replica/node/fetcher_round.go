@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 )

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/member"
+	"github.com/samsalog/samsa/replica/internal/member"
 )
 
 // HandOver performs a controlled shutdown: it moves this broker's leaderships to other brokers. It

@@ -4,11 +4,11 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/internal/base/fetchbudget"
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/keyhistory"
 	"github.com/samsalog/samsa/replica/internal/keyindex"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // HandleKeyHistory returns the next committed records of a key, in a partition with KeyHistory that this broker leads

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/partition/keyhistory"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // This file has the part of each append to a topic with KeyHistory: rules E1 and E6 of package keyhistory.

@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/internal/local"
 	"github.com/samsalog/samsa/replica/internal/rewrite"
-	"github.com/samsalog/samsa/replica/local"
 )
 
 // A LeaderLog gives access to the log of a partition that this broker leads, for one leader epoch.

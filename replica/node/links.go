@@ -9,12 +9,12 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/idle"
-	"github.com/samsalog/samsa/internal/connectivity"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/connectivity"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // This file probes the links to other brokers; see package connectivity.

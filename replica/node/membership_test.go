@@ -7,9 +7,9 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/transport/wire"
 	"github.com/stretchr/testify/require"
 )
 

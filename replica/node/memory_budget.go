@@ -6,8 +6,8 @@ import (
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/internal/local"
 	"github.com/samsalog/samsa/replica/internal/retention"
-	"github.com/samsalog/samsa/replica/local"
 )
 
 // When an in-memory broker is nearly full, it first reclaims the records that retention and

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/internal/leadership"
-	"github.com/samsalog/samsa/replica/local"
-	"github.com/samsalog/samsa/replica/roles"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/replica/internal/local"
+	"github.com/samsalog/samsa/replica/internal/roles"
 )
 
 // A Kind is the type of a message between brokers.

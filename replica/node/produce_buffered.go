@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // BuffersAppends reports whether this broker's replica of a partition currently appends to memory, so that

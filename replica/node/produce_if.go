@@ -8,7 +8,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/conditional"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // ProduceIf is like [Node.Produce], but appends the batch only if the log ends at req.ExpectedEnd.

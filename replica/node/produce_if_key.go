@@ -6,10 +6,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/partition/keyhistory"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // A keyAppend is a conditional append whose condition is on one key: rules E4 to E7 of package keyhistory.

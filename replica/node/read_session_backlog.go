@@ -5,7 +5,7 @@ import (
 
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 const (

@@ -3,7 +3,7 @@ package node
 import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // movedEnds returns [partition.SessionResponse.Ends]. served has the partitions of the response. The

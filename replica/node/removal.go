@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/samsalog/samsa/internal/removal"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/removal"
 	"github.com/samsalog/samsa/replica/internal/diskspace"
 )
 

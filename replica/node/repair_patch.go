@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/repair"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/replica/repair"
 )
 
 // ReplicasAwaitingPatch lists the damaged replicas that only a backup can repair.

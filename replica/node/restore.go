@@ -5,11 +5,11 @@ import (
 	"errors"
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // loadCommitTimeout limits how long a load request waits for its commit. The sender then retries,

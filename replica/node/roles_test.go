@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/local"
-	"github.com/samsalog/samsa/replica/roles"
+	"github.com/samsalog/samsa/replica/internal/local"
+	"github.com/samsalog/samsa/replica/internal/roles"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )

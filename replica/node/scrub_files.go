@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/log"
 )
 

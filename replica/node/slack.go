@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A broker whose process is busy (see package busy) responds late. It announces that to all other

@@ -6,7 +6,7 @@ import (
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // StorageStatus describes a node's disk and replicas. Sizes and offsets are -1 if unknown.

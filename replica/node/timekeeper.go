@@ -11,10 +11,10 @@ import (
 	"github.com/samsalog/samsa/internal/base/storedtime"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/base/wallclock"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/internal/retention"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 const (

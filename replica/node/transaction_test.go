@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/replica/internal/local"
 )
 
 // The default retention, and eviction from a full in-memory broker, stop at the first record that a

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/replica/internal/local"
 	"github.com/samsalog/samsa/replica/internal/retention"
-	"github.com/samsalog/samsa/replica/local"
 )
 
 // A holdFixture has one broker whose partitions have three batches of two records, each in its own

@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/replica/internal/retention"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // ChangeVoters adds or removes a voter, and returns the index of the committed change. A broker

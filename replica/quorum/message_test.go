@@ -3,8 +3,8 @@ package quorum
 import (
 	"testing"
 
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire/wiretest"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 

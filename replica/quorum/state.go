@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // Quorum-state file format, version 4

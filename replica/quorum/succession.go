@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A recovery from a lost quorum founds a successor: a cluster with a new ID, which lists the IDs of

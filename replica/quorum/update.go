@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 

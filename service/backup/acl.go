@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 

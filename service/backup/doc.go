@@ -52,6 +52,6 @@ package backup
 //
 //   - Making a point: draft.go
 //   - Loading a point into a cluster: restore_load.go
-//   - Repairing a replica from the archive: repair.go, and package internal/repair
+//   - Repairing a replica from the archive: repair.go, and package replica/repair
 //   - The Keep of a writer that has none: keep.go
 //   - Wrong clocks: clock.go

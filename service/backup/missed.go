@@ -3,10 +3,10 @@ package backup
 import (
 	"time"
 
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 

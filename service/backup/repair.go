@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/repair"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/repair"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 

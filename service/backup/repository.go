@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group/consume"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // consumerCloseTimeout is how long Consumer.Close waits for OnRevoked. It then stops the heartbeats, so a

@@ -12,8 +12,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/busy"
-	"github.com/samsalog/samsa/internal/notbefore"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/partition/notbefore"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 

@@ -3,7 +3,7 @@ package handle
 import (
 	"time"
 
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
 )
 
 // A backoffPolicy is the only caller of Config.Backoff. It is safe for concurrent use. It runs application

@@ -2,7 +2,7 @@ package handle
 
 import (
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/turns"
+	"github.com/samsalog/samsa/group/turns"
 )
 
 const (

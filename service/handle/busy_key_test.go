@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sample"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 func TestBacklogOfOneKeyLetsOtherKeysPass(t *testing.T) {

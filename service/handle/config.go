@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 )
 
 // A Reason explains why a record became a dead letter.

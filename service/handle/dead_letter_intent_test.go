@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle/window"
 )

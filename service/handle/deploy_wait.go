@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/pause"
 	"github.com/samsalog/samsa/service/internal/rename"

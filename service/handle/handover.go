@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/service/internal/handover"
 	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/pause"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/notbefore"
+	"github.com/samsalog/samsa/partition/notbefore"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/samsalog/samsa/internal/base/sysmem"
-	"github.com/samsalog/samsa/internal/limits"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // These count the calls of Run in the process, and those of RunState among them.

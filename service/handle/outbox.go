@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/limits"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // The output of a successful handler enters the runner's outbox under the same lock under which its

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/turns"
+	"github.com/samsalog/samsa/group/turns"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // obsoleteCounterRetention gives a metrics collector the time to read the final values.

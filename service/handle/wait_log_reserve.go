@@ -3,7 +3,7 @@ package handle
 import (
 	"sync/atomic"
 
-	"github.com/samsalog/samsa/internal/limits"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/backlog"
 	"github.com/samsalog/samsa/service/internal/logread"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/keystate"
 )
 

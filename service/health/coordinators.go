@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // collectCorruptCoordinators probes the damaged partitions of the offsets topic. Their coordinators still work

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/limits"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 const deleteGroupsRemedy = "delete unused groups with `samsa group delete 'PREFIX**'` or Config.GroupExpiry (-group-expiry)"

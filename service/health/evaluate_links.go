@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/connectivity"
+	"github.com/samsalog/samsa/replica/connectivity"
 )
 
 const linkRemedy = "Check that the brokers' addresses resolve, and the firewalls and the MTU between them. " +

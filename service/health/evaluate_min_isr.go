@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // evaluateMinISR compares the topics of handlers, outboxes and schedulers with the topics that depend on them.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/connectivity"
+	"github.com/samsalog/samsa/replica/connectivity"
 )
 
 // repairRemedy says what to do about a partition without an intact replica. The restore comes first,

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/limits"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )

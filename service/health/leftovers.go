@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/internal/broker/leftover"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // keptLeftovers names the topics of deleted groups and sources that the brokers do not remove.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/notbefore"
+	"github.com/samsalog/samsa/partition/notbefore"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/backlog"
 	"github.com/samsalog/samsa/service/internal/scheduler"

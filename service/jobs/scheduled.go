@@ -10,7 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/control"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"

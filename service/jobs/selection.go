@@ -11,7 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sysmem"
-	"github.com/samsalog/samsa/internal/limits"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
 	"github.com/samsalog/samsa/service/internal/scheduler"

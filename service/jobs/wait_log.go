@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/sysmem"
-	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/transport"
 )
 

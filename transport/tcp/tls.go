@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/cork"
-	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/transport"
 )
 

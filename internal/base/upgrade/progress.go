@@ -3,7 +3,7 @@ package upgrade
 import (
 	"time"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // Until its cluster has reached the newest level, a broker keeps its [Progress] in this file, in the format

@@ -3,8 +3,8 @@ package backupstatus
 import (
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A broker that has received reports keeps its table in this file, in the format of log.WriteFile:

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // A broker keeps its ledgers in these files, in the format of log.WriteFile:

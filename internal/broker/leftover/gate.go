@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // maxGateWait is how long a request waits for the verification of a leftover before it interrupts that.

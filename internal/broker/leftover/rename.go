@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // rollbackTimeLeft returns how long l must stay because it records the new name of its group. The result is not

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/identity"
 )
 
 const (

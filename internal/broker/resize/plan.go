@@ -3,8 +3,8 @@ package resize
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/replica/control"
 )
 

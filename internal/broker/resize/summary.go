@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A Summary describes the difference between a cluster and its plan.

@@ -8,13 +8,13 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/samsalog/samsa/group/share"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/share"
-	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/topics"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )

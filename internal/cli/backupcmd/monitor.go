@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/backup"
 )
 

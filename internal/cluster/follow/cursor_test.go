@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/cluster/follow"
 	"github.com/samsalog/samsa/internal/test/steptime"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/samsalog/samsa/partition"
 )
 

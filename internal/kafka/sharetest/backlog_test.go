@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )

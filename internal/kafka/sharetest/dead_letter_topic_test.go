@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/handle"

@@ -19,11 +19,11 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/kafka"
-	"github.com/samsalog/samsa/internal/sample"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )

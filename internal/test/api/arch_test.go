@@ -20,9 +20,9 @@ var layers = []struct{ name, folders string }{
 	{"adapters", "transport/kafka offsets/sqloffsets internal/unexported internal/kafka internal/gaps internal/host/adminsocket internal/transactor/txtest"},
 	{"API", "samsa"},
 	{"assembly", "internal/broker internal/cluster internal/protocol internal/transactor"},
-	{"runtime", "replica/{datadir,local,member,node,quorum,replicatest,roles} partition/produce group/consume internal/multiproduce"},
-	{"rules", "partition replica group offsets internal/{acl,classic,connectivity,coordinator,delta,deploy,handlercommit,identity,keyhistory,keylookup,limits,optional,repair,share,starvation,topics,turns,txn}"},
-	{"base", "log transport internal/{base,batchheader,callback,journal,notbefore,realkafka,removal,sample,sleep}"},
+	{"runtime", "replica/{datadir,node,quorum} replica/internal/{local,member,replicatest,roles} partition/{multiproduce,produce} group/consume"},
+	{"rules", "partition replica group offsets internal/{grant,optional}"},
+	{"base", "log transport internal/base"},
 }
 
 // upwardImports has the exceptions to the order of layers, by importer.
@@ -37,12 +37,15 @@ var restrictedFolders = map[string]string{
 	"internal/broker/leftover": "samsa internal/broker service/health",
 	"internal/broker/recovery": "samsa cmd",
 	"replica":                  "samsa internal/broker",
+	"replica/connectivity":     "samsa replica internal/broker service/health",
+	"replica/identity":         "samsa replica internal/broker internal/cluster",
+	"replica/repair":           "samsa replica internal/broker internal/cluster internal/protocol service/backup",
 	"replica/control":          "samsa replica internal/broker internal/cluster internal/kafka transport/kafka/remote",
 	"replica/datadir":          "replica internal/broker internal/cli internal/host cmd",
 	"replica/quorum":           "samsa replica internal/broker internal/cli samsatest",
-	"internal/journal":         "log replica cmd",
-	"internal/removal":         "log replica",
-	"internal/coordinator":     "group replica",
+	"log/journal":              "log replica cmd",
+	"log/removal":              "log replica",
+	"group/coordinator":        "group replica",
 
 	// A program links the Kafka listener and the test support only if it asks for them.
 	"internal/kafka": "transport/kafka cmd",
@@ -91,7 +94,7 @@ func TestExamplesImportOnlyPackagesForApplications(t *testing.T) {
 
 func TestBaseFolderImportsNoEngineCode(t *testing.T) {
 	forEachImport(t, func(file, from, to string) {
-		if contains("internal/base", from) && !contains("internal/base", to) && to != "transport/wire" {
+		if contains("internal/base", from) && !contains("internal/base", to) {
 			t.Errorf("%s imports %s", file, to)
 		}
 	})

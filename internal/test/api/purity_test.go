@@ -16,8 +16,10 @@ import (
 // pathsAllowedToDoIO lists the packages and files in the protocol directories that may do I/O, read
 // the clock or use concurrency. All others must be pure, except for test support packages.
 var pathsAllowedToDoIO = []string{
-	"internal/base/busy", "internal/base/chans", "internal/base/fetchbudget", "internal/base/idle", "internal/base/osfile", "internal/base/parallel", "internal/sleep", "internal/base/sysmem", "internal/base/wallclock", // so that pure code cannot import them
-	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
+	"internal/base/busy", "internal/base/chans", "internal/base/fetchbudget", "internal/base/idle", "internal/base/osfile", "internal/base/parallel", "internal/base/sleep", "internal/base/sysmem", "internal/base/wallclock", // so that pure code cannot import them
+	"partition/produce", "replica/node", "replica/datadir", "replica/internal/local", "replica/internal/roles", "replica/quorum", "group/consume",
+	"partition/multiproduce", "partition/keyhistory/tracker.go", "partition/limits/meter.go",
+	"partition/acl/host.go", "partition/acl/tree.go", "group/deploy/change.go", "group/turns/unread.go", // for types of net/netip, log/slog and context
 	"service/internal/keystate",
 	"replica/internal/bitflip", "replica/internal/diskspace", "replica/internal/keyindex",
 	"service/internal/scheduler", "service/internal/lettercount", "service/internal/logread", "service/internal/pause", "service/internal/rename",
@@ -41,10 +43,10 @@ var ioAndConcurrencyImports = []string{
 // This check is syntactic, so it misses a map iteration whose order affects an output. The
 // simulator catches those by running a seed twice and comparing the traces.
 func TestProtocolLogicUsesNoIOClockOrGoroutines(t *testing.T) {
-	protocol := []string{"partition", "replica", "group", "offsets", "service", "internal/connectivity", "internal/coordinator", "internal/delta", "internal/handlercommit", "internal/identity", "internal/txn"}
+	protocol := []string{"partition", "replica", "group", "offsets", "service"}
 	forEachSourceFile(t, func(file, folder string, f *ast.File) {
 		dir := path.Dir(file)
-		if !slices.Contains(protocol, folder) && !slices.Contains(protocol, dir) || strings.HasSuffix(dir, "test") ||
+		if !slices.Contains(protocol, folder) || strings.HasSuffix(dir, "test") ||
 			slices.Contains(pathsAllowedToDoIO, dir) || slices.Contains(pathsAllowedToDoIO, file) {
 			return
 		}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	router "github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // The register is a state topic with small segments, which has the latest move of each coin. It also has dormant coins,

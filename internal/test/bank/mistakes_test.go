@@ -28,7 +28,7 @@ var mistakes = []overlay.Bug{
 	{Name: "a commit does not wait for its records", Seed: 1,
 		Edits: overlay.Replace("internal/transactor/tx.go", "tx.flush()\n\tcommitting.Wait()", "committing.Wait()")},
 	{Name: "a new coordinator sends no markers", Seed: 1,
-		Edits: overlay.Replace("internal/txn/coordinator.go", "case Decided:\n\t\tc.sendMarkers()", "case Decided:\n\t\tc.phase = Idle")},
+		Edits: overlay.Replace("group/txn/coordinator.go", "case Decided:\n\t\tc.sendMarkers()", "case Decided:\n\t\tc.phase = Idle")},
 	{Name: "the key index sees aborted records and markers", Rules: "lookup", Seed: 1,
 		Edits: overlay.Replace("replica/internal/keyindex/update.go", "l.HideAbortedAndMarkers(stored)", "stored")},
 	{Name: "the key index ignores checksums", Rules: "lookup", Seed: 3,

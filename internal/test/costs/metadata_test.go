@@ -2,8 +2,8 @@ package costs
 
 import (
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/delta"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/partition/delta"
 )
 
 // A client's view is immutable, so an update copies the lists that it changes. The broker's work and

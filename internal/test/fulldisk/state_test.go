@@ -18,9 +18,9 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/partition/keyhistory"
 )
 
 // fill sends n records for that many numbered keys, in turn, and lets the indexes catch up.

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 func TestLagOfStoppedGroupIsWhatItWillRead(t *testing.T) {

@@ -20,7 +20,7 @@ var fileNameConstant = regexp.MustCompile(`(?m)^(?:const)?\s*\w+(?:File|FileName
 func TestDataFilesAreDocumented(t *testing.T) {
 	page := readPages(t)[filepath.Join(root, "docs", "formats.md")]
 	found := 0
-	for _, dir := range []string{"log", "log/vfs", "internal/broker/backupstatus", "internal/journal", "replica/datadir"} {
+	for _, dir := range []string{"log", "log/vfs", "internal/broker/backupstatus", "log/journal", "replica/datadir"} {
 		files, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
 		require.NoError(t, err)
 		for _, file := range files {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 var compileInstalls = flag.Bool("install", false, "build the packages that the docs install, instead of only resolving them")

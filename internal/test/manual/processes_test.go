@@ -3,7 +3,7 @@ package manual
 import (
 	"testing"
 
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 // matchingTest is completed by the first Go block of the page about processes.

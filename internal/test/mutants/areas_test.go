@@ -35,15 +35,15 @@ var areas = []area{
 	},
 	{
 		name:  "joins",
-		files: []string{"replica/local/behind.go"},
-		tests: []string{"replica/local"},
+		files: []string{"replica/internal/local/behind.go"},
+		tests: []string{"replica/internal/local"},
 	},
 	{
 		name:     "share",
-		files:    []string{"internal/share/*.go", "internal/broker/sharegroup/*.go", "group/*share.go", "internal/kafka/*share*.go"},
-		critical: []string{"internal/share/partition.go", "internal/share/position.go", "internal/share/delivery.go"},
+		files:    []string{"group/share/*.go", "internal/broker/sharegroup/*.go", "group/*share.go", "internal/kafka/*share*.go"},
+		critical: []string{"group/share/partition.go", "group/share/position.go", "group/share/delivery.go"},
 		tests: []string{
-			"internal/share", "internal/kafka/sharetest", "internal/kafka -test.run=Share", "transport/kafka/internal/differential -test.run=Share|UserWith",
+			"group/share", "internal/kafka/sharetest", "internal/kafka -test.run=Share", "transport/kafka/internal/differential -test.run=Share|UserWith",
 		},
 	},
 	{
@@ -65,18 +65,18 @@ var areas = []area{
 	},
 	{
 		name:     "journal",
-		files:    []string{"internal/journal/*.go", "log/journal*.go"},
-		critical: []string{"internal/journal/checkpoint.go", "internal/journal/replay.go", "log/write_buffer.go"},
-		tests:    []string{"internal/journal", "log -test.run=Journal", "replica/datadir -test.run=Journal"},
+		files:    []string{"log/journal/*.go", "log/journal*.go"},
+		critical: []string{"log/journal/checkpoint.go", "log/journal/replay.go", "log/write_buffer.go"},
+		tests:    []string{"log/journal", "log -test.run=Journal", "replica/datadir -test.run=Journal"},
 	},
 	{
 		name: "retention",
 		critical: []string{
-			"replica/internal/retention/*.go", "replica/local/storage_times.go", "replica/local/retention.go", "replica/local/clock.go",
+			"replica/internal/retention/*.go", "replica/internal/local/storage_times.go", "replica/internal/local/retention.go", "replica/internal/local/clock.go",
 			"replica/node/delete_records.go",
 		},
 		tests: []string{
-			"replica/internal/retention", "replica/local", "replica/node",
+			"replica/internal/retention", "replica/internal/local", "replica/node",
 			"internal/test/scenario -test.run=Retention|Expires|DeleteBefore|LowTraffic|^TestUpgrade", "internal/test/unhandled",
 		},
 	},
@@ -98,7 +98,7 @@ var areas = []area{
 	},
 	{
 		name:  "pause",
-		files: []string{"service/jobs/pause.go", "service/handle/control_pause.go", "service/health/pause.go", "group/pause.go", "internal/topics/pause.go"},
+		files: []string{"service/jobs/pause.go", "service/handle/control_pause.go", "service/health/pause.go", "group/pause.go", "partition/topics/pause.go"},
 		tests: []string{"service/health -test.run=Pause", "service/jobs -test.run=Pause|Resume"},
 	},
 	{
@@ -139,13 +139,13 @@ var areas = []area{
 	},
 	{
 		name:  "coordinator",
-		files: []string{"internal/coordinator/*.go", "group/service*.go", "internal/txn/coordinator.go", "internal/txn/requests.go", "internal/txn/stall.go"},
-		tests: []string{"internal/coordinator", "group -test.run=Service|Hold|CommitInTransaction", "internal/txn", "group", "internal/test/scenario -test.run=Transact"},
+		files: []string{"group/coordinator/*.go", "group/service*.go", "group/txn/coordinator.go", "group/txn/requests.go", "group/txn/stall.go"},
+		tests: []string{"group/coordinator", "group -test.run=Service|Hold|CommitInTransaction", "group/txn", "group", "internal/test/scenario -test.run=Transact"},
 	},
 	{
 		name: "deferral",
 		files: []string{
-			"internal/transactor/join.go", "internal/cluster/transaction_markers.go", "replica/local/transaction.go", "replica/node/transaction_orphans.go",
+			"internal/transactor/join.go", "internal/cluster/transaction_markers.go", "replica/internal/local/transaction.go", "replica/node/transaction_orphans.go",
 			"partition/produce/transaction.go",
 		},
 		tests: []string{"replica/node -test.run=Transaction|Marker|Join|StableOffset", "internal/test/scenario -test.run=Transact|Commit|Markers"},
@@ -200,32 +200,32 @@ var areas = []area{
 	},
 	{
 		name:     "leftovers",
-		critical: []string{"internal/broker/leftover/*.go", "internal/topics/leftover.go"},
-		tests:    []string{"internal/topics", "internal/broker/leftover", "internal/test/leftover"},
+		critical: []string{"internal/broker/leftover/*.go", "partition/topics/leftover.go"},
+		tests:    []string{"partition/topics", "internal/broker/leftover", "internal/test/leftover"},
 	},
 	{
 		name:  "acl",
-		files: []string{"internal/acl/*.go", "internal/acl/grant/*.go", "internal/broker/*acl*.go", "partition/acl.go", "replica/control/acl.go"},
+		files: []string{"partition/acl/*.go", "internal/grant/*.go", "internal/broker/*acl*.go", "partition/acl.go", "replica/control/acl.go"},
 		tests: []string{
-			"internal/acl", "internal/acl/grant", "partition -test.run=ACL", "replica/control -test.run=ACL|Enforcement",
+			"partition/acl", "internal/grant", "partition -test.run=ACL", "replica/control -test.run=ACL|Enforcement",
 			"internal/broker -test.run=ACL|Authoriz|Hidden|Enforcement|AllowsNothing", "internal/test/permissions",
 		},
 	},
 	{
 		name: "limits",
 		files: []string{
-			"internal/limits/*.go", "group/limits.go", "internal/coordinator/limits.go", "internal/txn/limits.go",
+			"partition/limits/*.go", "group/limits.go", "group/coordinator/limits.go", "group/txn/limits.go",
 			"internal/broker/limits.go", "replica/control/limits.go",
 		},
 		tests: []string{
-			"internal/limits", "group -test.run=Limit|Refus|Admitted|Weight", "internal/coordinator -test.run=Limit|Usage|Expiry|Timers",
+			"partition/limits", "group -test.run=Limit|Refus|Admitted|Weight", "group/coordinator -test.run=Limit|Usage|Expiry|Timers",
 			"replica/control -test.run=Limit", "internal/test/scenario -test.run=Limit|GroupUsage|MakeSpace",
 		},
 	},
 	{
 		name:     "removal",
-		critical: []string{"internal/removal/*.go", "replica/node/removal.go"},
-		tests:    []string{"internal/removal", "replica/node -test.run=Removal", "internal/test/deletions", "replica/datadir -test.run=Remov|Discard"},
+		critical: []string{"log/removal/*.go", "replica/node/removal.go"},
+		tests:    []string{"log/removal", "replica/node -test.run=Removal", "internal/test/deletions", "replica/datadir -test.run=Remov|Discard"},
 	},
 	{
 		name:     "truncation",
@@ -234,13 +234,13 @@ var areas = []area{
 	},
 	{
 		name:     "compaction",
-		critical: []string{"log/compact*.go", "replica/local/compact.go"},
-		tests:    []string{"log", "replica/local"},
+		critical: []string{"log/compact*.go", "replica/internal/local/compact.go"},
+		tests:    []string{"log", "replica/internal/local"},
 	},
 	{
 		name:     "watermark",
-		critical: []string{"replica/leader.go", "replica/follower.go", "replica/isr.go", "replica/discard.go", "replica/local/high_watermark.go"},
-		tests:    []string{"replica", "replica/local"},
+		critical: []string{"replica/leader.go", "replica/follower.go", "replica/isr.go", "replica/discard.go", "replica/internal/local/high_watermark.go"},
+		tests:    []string{"replica", "replica/internal/local"},
 	},
 	{
 		name: "voters",
@@ -267,8 +267,8 @@ var areas = []area{
 	},
 	{
 		name:     "handlercommit",
-		critical: []string{"internal/handlercommit/*.go"},
-		tests:    []string{"internal/handlercommit", "service/handle/window"},
+		critical: []string{"offsets/handlercommit/*.go"},
+		tests:    []string{"offsets/handlercommit", "service/handle/window"},
 	},
 	{
 		name:     "hold",

@@ -17,8 +17,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/internal/test/overlay"
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 var (

@@ -3,7 +3,7 @@ package permissions
 import (
 	"testing"
 
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 func TestMain(m *testing.M) { sample.RunOnOneThread(m) }

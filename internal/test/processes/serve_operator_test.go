@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/upgrade"
-	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/internal/test/overlay"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 )
@@ -27,7 +27,7 @@ var nextReleaseEdits = []overlay.Edit{
 	{File: "partition/level.go", Old: fmt.Sprint("const NewestLevel = ", partition.NewestLevel), New: fmt.Sprint("const NewestLevel = ", partition.NewestLevel+1)},
 	{File: "partition/level.go", Old: fmt.Sprint("const MinLevel = ", partition.MinLevel), New: fmt.Sprint("const MinLevel = ", partition.NewestLevel)},
 	{File: "internal/base/upgrade/upgrade.go", Old: fmt.Sprint("Release = ", upgrade.Release), New: fmt.Sprint("Release = ", upgrade.Release+1)},
-	{File: "transport/wire/encode.go", Old: "func NewWriter(", New: `func AddUnknownField(b []byte) []byte {
+	{File: "internal/base/wire/encode.go", Old: "func NewWriter(", New: `func AddUnknownField(b []byte) []byte {
 	w := NewWriter(slices.Clone(b))
 	w.Field(60_000, func(w *Writer) { w.String("new") })
 	return w.Bytes()
@@ -51,7 +51,7 @@ func NewWriter(`},
 
 // importWire returns an edit that makes a file import package wire.
 func importWire(file string) overlay.Edit {
-	return overlay.Edit{File: file, Old: "import (", New: "import (\n\"github.com/samsalog/samsa/transport/wire\""}
+	return overlay.Edit{File: file, Old: "import (", New: "import (\n\"github.com/samsalog/samsa/internal/base/wire\""}
 }
 
 // Brokers of the current and the next release must work in one cluster, and serve clients of both.

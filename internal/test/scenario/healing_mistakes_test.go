@@ -27,7 +27,7 @@ var healingMistakes = overlay.Suite{Seeds: 40, Bugs: []overlay.Bug{
 	healingMistake("clock", "a step forward is trusted at once",
 		"replica/internal/retention/timeline.go", "t.Wall.Add(-max(t.distrusted, 0))", "t.Wall"),
 	healingMistake("clock", "a follower adopts the times of a slow clock",
-		"replica/local/storage_times.go", "leaderTime != 0 &&", "false &&"),
+		"replica/internal/local/storage_times.go", "leaderTime != 0 &&", "false &&"),
 }}
 
 func TestHealingMistakesApplyToTheSource(t *testing.T) { healingMistakes.CheckEdits(t) }

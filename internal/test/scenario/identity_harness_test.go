@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/transport"
 )

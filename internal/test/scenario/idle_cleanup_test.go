@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sample"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/journal"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
 )

@@ -10,9 +10,9 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/stretchr/testify/require"

@@ -13,11 +13,11 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/limits"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"

@@ -10,8 +10,8 @@ import (
 var tryMistakes = flag.Bool("mistakes", false, "build the tests with planted bugs, and require that each is detected")
 
 const (
-	callFile    = "internal/multiproduce/call.go"
-	requestFile = "internal/multiproduce/request.go"
+	callFile    = "partition/multiproduce/call.go"
+	requestFile = "partition/multiproduce/request.go"
 	routeFile   = "internal/broker/produce_many.go"
 	senderFile  = "internal/cluster/shared_request.go"
 )

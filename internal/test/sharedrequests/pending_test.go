@@ -200,6 +200,6 @@ func requireNoCallsLeft(t *testing.T) {
 	synctest.Wait()
 	buf := make([]byte, 4<<20)
 	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
-		require.NotContains(t, stack, "internal/multiproduce.")
+		require.NotContains(t, stack, "partition/multiproduce.")
 	}
 }

@@ -1,3 +1,3 @@
 // Package turns tests how loops, polls and handlers share themselves among partitions, in virtual time.
-// With -v it prints the figures. Package internal/turns has the rule and its model.
+// With -v it prints the figures. Package group/turns has the rule and its model.
 package turns

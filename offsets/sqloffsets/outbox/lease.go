@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 )
 
 // renewalsPerLease is how often the holder renews its lease, and the others check it, within

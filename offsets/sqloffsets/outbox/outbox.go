@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/warnlog"
-	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
 	"github.com/samsalog/samsa/partition"

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/origin"
 	"github.com/samsalog/samsa/partition"
 )

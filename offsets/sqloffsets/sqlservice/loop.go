@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/notbefore"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/handover"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
+	"github.com/samsalog/samsa/partition/notbefore"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
 )
 

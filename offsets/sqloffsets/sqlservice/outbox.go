@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/offsets/sqloffsets/outbox"
 	"github.com/samsalog/samsa/service"
 )

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A Corrector corrects and logs flipped bits. The zero value corrects nothing.

@@ -3,7 +3,7 @@ package diskspace
 import (
 	"math"
 
-	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log/journal"
 )
 
 // A broker acknowledges records that are only in its journal and in a write buffer. Their segment must

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
-	"github.com/samsalog/samsa/internal/removal"
+	"github.com/samsalog/samsa/log/removal"
 	"github.com/samsalog/samsa/log/vfs"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"path/filepath"
 
-	"github.com/samsalog/samsa/internal/removal"
+	"github.com/samsalog/samsa/log/removal"
 	"github.com/samsalog/samsa/log/vfs"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // GracePeriod is how long a replica may be out of the ISR before a broker that was in sync stops

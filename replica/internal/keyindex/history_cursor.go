@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/keyhistory"
 )
 
 // The searches of a cursor grow between these limits. A conditional send usually needs only two locations.

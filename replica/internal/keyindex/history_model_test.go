@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/keyhistory"
 )
 
 // This model deletes old records instead of compacting them, and compares each history with a scan of the log.

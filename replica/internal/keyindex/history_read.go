@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/keyhistory"
 )
 
 // The calls in this file need an index with Config.History. Like [Index.Lookup], they may fail with [ErrBehind], and

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/keyhistory"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/keyhistory"
 )
 
 func newHistoryReplica(t *testing.T, entriesInMemory int64) *replica {

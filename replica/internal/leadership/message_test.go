@@ -6,11 +6,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/transport/wire"
-	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
 var (

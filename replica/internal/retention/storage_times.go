@@ -6,8 +6,8 @@ import (
 	"sort"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A StorageTime records that all records below EndOffset had been stored by StoredByUnixMilli.

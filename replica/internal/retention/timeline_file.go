@@ -3,7 +3,7 @@ package retention
 import (
 	"time"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 // The file "clock" in a broker's directory is written with log.WriteFile. In the payload of version 1,

@@ -1,9 +1,9 @@
 package scrub
 
 import (
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // While a pass is unfinished, a broker keeps its [Position] in this file, in the format of log.WriteFile:

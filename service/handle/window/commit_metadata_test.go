@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
 var now = time.UnixMilli(1_700_000_000_000)

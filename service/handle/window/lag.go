@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/handlercommit"
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
 // Lag returns the offset of the first record that a group has yet to handle in a partition, and the

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/offsets/handlercommit"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/offsets/handlercommit"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 )
 
 func TestLetterIntentLastsUntilItsRecordIsFinished(t *testing.T) {

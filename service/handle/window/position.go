@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 

@@ -2,7 +2,7 @@ package window
 
 import (
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 

@@ -2,7 +2,7 @@ package window
 
 import (
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
 // Translate returns the position that corresponds to pos in a copy of the partition whose records

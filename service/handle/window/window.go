@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
 // Limit is the maximum number of unfinished records in a partition, unless more than Limit/4 of

@@ -2,7 +2,7 @@ package backlog
 
 import (
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
 // Fingerprint returns the Checkpoint.Log for the wait topic with the given ID.

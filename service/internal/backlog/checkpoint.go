@@ -2,7 +2,7 @@ package backlog
 
 import (
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/handlercommit"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
 // A Checkpoint is the part of a commit that describes the wait log.

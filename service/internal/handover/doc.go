@@ -13,6 +13,6 @@
 //	H4  Of two live commits, the own one counts unless it is behind and no newer. A reset makes a
 //	    commit live, so it wins. Builds of release 0.5.0 leave both live.
 //
-// plan.go has these rules without I/O, and work.go finds the unfinished work. Package internal/deploy
+// plan.go has these rules without I/O, and work.go finds the unfinished work. Package group/deploy
 // turns their results into verdicts.
 package handover

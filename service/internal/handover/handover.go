@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/rename"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/service/handle/window"
 )

@@ -6,10 +6,10 @@ import (
 	"math"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/internal/base/parallel"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/process"
 	"github.com/samsalog/samsa/service/internal/rename"

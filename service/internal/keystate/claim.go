@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // ErrConflict means that the program's declaration does not fit the existing state topic.

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // descriptor omits the inputs of a process, of which a state knows only the inbox.

@@ -40,7 +40,7 @@ package keystate
 import (
 	"strings"
 
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 const (

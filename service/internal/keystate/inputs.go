@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/internal/base/parallel"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // ErrInputReplaced means that an input with KeyHistory was recreated or restored without the state. A

@@ -11,8 +11,8 @@ import (
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/base/sysmem"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 

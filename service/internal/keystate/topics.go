@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // MinForwardPartitions distinguishes the forward topic of a state from those of other handlers, which have

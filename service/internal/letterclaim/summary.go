@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 	"github.com/samsalog/samsa/service/internal/control"
 )
 

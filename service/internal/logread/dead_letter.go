@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 )
 
 // FindLetters returns the dead letter or tombstone that fulfills each intent, or nil if the topic has

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 )
 
 func intentFor(key int, from log.Offset) deadletter.Intent {

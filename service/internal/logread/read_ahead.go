@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa/internal/base/sysmem"
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 const (

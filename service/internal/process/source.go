@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/notbefore"
+	"github.com/samsalog/samsa/partition/notbefore"
 )
 
 // SourceHeader has the position from which a record was copied to the inbox, as "TOPIC/PARTITION/OFFSET".

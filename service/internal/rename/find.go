@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/internal/gaps"
-	"github.com/samsalog/samsa/internal/share"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A Status describes a group. It is zero if the group does not exist.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sysmem"
-	"github.com/samsalog/samsa/internal/limits"
+	"github.com/samsalog/samsa/partition/limits"
 )
 
 // An Instance identifies a [Service] in the groups of all its topics.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 

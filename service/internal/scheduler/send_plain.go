@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 

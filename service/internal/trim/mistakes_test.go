@@ -73,7 +73,7 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModel$", Seeds: 30, Bug
 	{Name: "T9: a hidden wait topic does not count", Test: "WaitingJob",
 		Edits: replace("round.go", "p.router.IsFingerprintHidden(fingerprint)", "false")},
 	{Name: "T9: an unfinished record without a copy is deleted", Test: "WaitingJob",
-		Edits: overlay.Replace("internal/handlercommit/inspect.go", "s.WithoutJobs().FirstUnfinishedOffset()", "s.NextOffset")},
+		Edits: overlay.Replace("offsets/handlercommit/inspect.go", "s.WithoutJobs().FirstUnfinishedOffset()", "s.NextOffset")},
 	{Name: "T9: a reset drops the jobs whose records are deleted", Rules: "lost",
 		Edits: overlay.Replace("service/internal/backlog/replay.go", "return rescue", "return discard")},
 	{Name: "T9: a reset keeps the jobs whose records are read again", Rules: "once",

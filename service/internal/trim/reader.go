@@ -4,12 +4,12 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/handlercommit"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A reader is what one round knows of a group.

@@ -11,10 +11,10 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/handlercommit"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // roundTimeout limits how long an unavailable partition or coordinator delays the next round.

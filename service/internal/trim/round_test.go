@@ -11,12 +11,12 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/deploy"
-	"github.com/samsalog/samsa/internal/topics"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 func TestRoundDeletesOnlyBelowThePreviousAndTheCurrentCommit(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/host"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/transactor/txtest"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/jobs"
 	"github.com/samsalog/samsa/service/ops/page"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/cron"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 	"github.com/samsalog/samsa/service/jobs"

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 	"github.com/samsalog/samsa/service/handle"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
-	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/partition/topics/deadletter"
 	"github.com/samsalog/samsa/service/ops/page"
 )
 

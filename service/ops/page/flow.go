@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/ops/page/internal/flowchart"
 )
 

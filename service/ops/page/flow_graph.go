@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/ops/page/internal/flowchart"
 )
 

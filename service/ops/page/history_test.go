@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"

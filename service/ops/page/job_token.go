@@ -10,8 +10,8 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // A tokenSealer encrypts the references and cursors of one group's jobs for links and forms. They may

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/internal/cli/triage"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/health"
 )
 

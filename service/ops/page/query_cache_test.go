@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 )
 
 // countingCache returns a cache whose queries take the time in their key, and return their number.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // The two topics with the jobs of a topic are copied record by record, and their next owner finds its

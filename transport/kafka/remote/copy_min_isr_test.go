@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"

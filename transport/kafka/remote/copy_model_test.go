@@ -14,8 +14,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/realkafka"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/realkafka"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"

@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"

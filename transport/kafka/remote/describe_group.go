@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kerr"

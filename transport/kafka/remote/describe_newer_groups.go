@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"

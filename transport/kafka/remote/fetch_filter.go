@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

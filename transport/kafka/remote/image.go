@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/transport/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/realkafka"
+	"github.com/samsalog/samsa/internal/test/realkafka"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
 	"github.com/stretchr/testify/require"

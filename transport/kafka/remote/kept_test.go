@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/realkafka"
+	"github.com/samsalog/samsa/internal/test/realkafka"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service"
 	"github.com/stretchr/testify/require"

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/batchheader"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/twmb/franz-go/pkg/kgo"

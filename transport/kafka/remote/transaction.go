@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/sleep"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/twmb/franz-go/pkg/kerr"

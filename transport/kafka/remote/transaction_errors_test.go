@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/batchheader"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
-	"github.com/samsalog/samsa/internal/realkafka"
-	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/internal/test/realkafka"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle"

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/realkafka"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/realkafka"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"

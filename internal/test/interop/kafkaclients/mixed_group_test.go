@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 var mixedDuration = flag.Duration("mixed.for", 4*time.Second, "how long each run of the mixed group test kills brokers and replaces members")

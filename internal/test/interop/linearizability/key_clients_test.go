@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/stretchr/testify/assert"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"

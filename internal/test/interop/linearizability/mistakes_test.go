@@ -23,7 +23,7 @@ const (
 	keyHistoryFile = "replica/node/key_history.go"
 	keyAppendFile  = "replica/node/produce_if_key.go"
 	trackingFile   = "replica/node/key_tracking.go"
-	conditionFile  = "internal/keyhistory/condition.go"
+	conditionFile  = "partition/keyhistory/condition.go"
 )
 
 // keyMistake returns a bug that makes the history of a key non-linearizable.

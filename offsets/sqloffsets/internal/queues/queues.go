@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
 

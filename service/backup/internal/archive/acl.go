@@ -3,8 +3,8 @@ package archive
 import (
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/samsalog/samsa/internal/acl"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 // ACLs is a cluster's policy in a comparable form. It is zero if the cluster has never had one.

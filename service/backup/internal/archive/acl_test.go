@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/partition/acl"
 )
 
 func TestPointsStoreACLsOnlyWhenTheyChange(t *testing.T) {

@@ -3,7 +3,7 @@ package archive
 import (
 	"math"
 
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/internal/base/wire"
 )
 
 func writeList[T any](w *wire.Writer, list []T, write func(T, *wire.Writer)) {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/samsalog/samsa/internal/handlercommit"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets/handlercommit"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 // Extend returns the complete point p with the records of a later partial point, or the reason why that

@@ -6,8 +6,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/batchheader"
 )
 
 // An Extent is a sequence of batches of one partition in a data object.

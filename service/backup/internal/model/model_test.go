@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/internal/test/indexfault"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/backup"
 )
 

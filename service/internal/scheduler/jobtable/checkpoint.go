@@ -7,8 +7,8 @@ import (
 	"math"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/partition/topics"
 )
 
 const (

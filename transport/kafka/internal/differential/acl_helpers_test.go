@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/realkafka"
+	"github.com/samsalog/samsa/internal/test/realkafka"
 	"github.com/samsalog/samsa/transport/kafka"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/realkafka"
+	"github.com/samsalog/samsa/internal/test/realkafka"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport/kafka"
 	"github.com/stretchr/testify/require"

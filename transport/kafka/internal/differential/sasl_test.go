@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/samsalog/samsa/internal/realkafka"
+	"github.com/samsalog/samsa/internal/test/realkafka"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"

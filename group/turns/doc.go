@@ -1,0 +1,9 @@
+// Package turns (engine internals) shares one reader among partitions, so that a live partition does not wait for backlogs.
+// Consumers, their fetches and handlers all follow its rule:
+//
+// Waiting partitions get equal shares, in regular turns. The light ones, whose lag is far below the
+// average, share another half of the reader in extra turns, and have a reserve of memory.
+//
+// A [Lag] says whether a partition is light, a [Queue] whose turn it is, and a [Memory] who may exceed a
+// limit. The package does no I/O and reads no clock. Its types are not safe for concurrent use.
+package turns

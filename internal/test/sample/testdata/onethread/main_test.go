@@ -1,0 +1,11 @@
+package onethread
+
+import (
+	"testing"
+
+	"github.com/samsalog/samsa/internal/test/sample"
+)
+
+func TestMain(m *testing.M) { sample.RunOnOneThread(m) }
+
+func TestSelectedByName(*testing.T) {}

@@ -1,0 +1,24 @@
+package delta
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/partition"
+)
+
+func FuzzHiddenTopics(f *testing.F) {
+	f.Add([]byte("one digest and a part of another"[:20]))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var in, out wire.Writer
+		in.Bool(true)
+		in.Blob(b)
+		hidden := decodeHiddenTopics(wire.NewReader(in.Bytes()))
+		hidden.Add(partition.UUID{1})
+		require.True(t, hidden.Contains(partition.UUID{1}))
+		hidden.encode(&out)
+		require.Equal(t, hidden, decodeHiddenTopics(wire.NewReader(out.Bytes())))
+	})
+}

@@ -1,0 +1,55 @@
+package keyhistory
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+var (
+	id       = partition.ID{Topic: partition.UUID{1}, Partition: 2}
+	request  = Request{ID: id, Key: []byte{}, From: 3, Until: 4}
+	response = Response{Code: partition.NotAvailable, Next: 5, Until: 6, Records: []Record{
+		{Epoch: 7, Record: log.Record{Offset: 8, Timestamp: 9, Value: []byte("v"), Headers: []log.Header{{Key: "h", Value: []byte("x")}}}},
+		{Epoch: 10, Record: log.Record{Offset: 11, Timestamp: 12}},
+	}}
+	condition = partition.ProduceIfRequest{ExpectedEnd: 13, ProduceRequest: partition.ProduceRequest{ID: id, PerKey: true}}
+	messages  = []wiretest.Message{
+		wiretest.Of("Request", request, DecodeRequest),
+		wiretest.Of("Response", response, DecodeResponse),
+		wiretest.Of("ProduceIfRequestPerKey", condition, partition.DecodeProduceIfRequest),
+	}
+)
+
+func TestMessagesRoundTrip(t *testing.T) {
+	for i, want := range []any{request, response, condition} {
+		got, err := messages[i].Decode(messages[i].Bytes)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
+
+func TestMessagesStayCompatible(t *testing.T) {
+	wiretest.StayCompatible(t, "testdata/messages.txt", messages...)
+}
+
+func FuzzMessages(f *testing.F) {
+	for _, m := range messages {
+		f.Add(m.Bytes)
+	}
+	f.Fuzz(func(t *testing.T, head []byte) {
+		_, _ = DecodeRequest(head)
+		if resp, err := DecodeResponse(head); err == nil {
+			var w wire.Writer
+			resp.Encode(&w)
+			again, err := DecodeResponse(w.Bytes())
+			require.NoError(t, err)
+			require.Equal(t, resp, again)
+		}
+	})
+}

@@ -1,0 +1,64 @@
+package multiproduce
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/internal/base/wire/wiretest"
+	"github.com/samsalog/samsa/partition"
+)
+
+var (
+	sampleRequest = Request{Parts: []partition.ProduceRequest{
+		{ID: partition.ID{Topic: partition.UUID{1}, Partition: 2}, Epoch: 3, Acks: partition.AcksLeader, TimeoutMs: 4},
+		{ID: partition.ID{Topic: partition.UUID{5}, Partition: 6}, Epoch: -1, TimeoutMs: 7},
+	}}
+	sampleAwait    = AwaitRequest{Ticket: Ticket{1, 2}, Parts: []int{0, MaxParts - 1}}
+	sampleResponse = Response{Ticket: Ticket{3}, Results: []Result{
+		{Part: MaxParts - 1, ProduceResponse: partition.ProduceResponse{First: 1, Epoch: 2, Leader: 3, Start: 4, AppendTime: 5}},
+		{ProduceResponse: partition.ProduceResponse{Code: partition.Denied}, Denial: "why"},
+	}}
+	messages = []wiretest.Message{
+		wiretest.Of("Request", sampleRequest, DecodeRequest),
+		wiretest.Of("AwaitRequest", sampleAwait, DecodeAwaitRequest),
+		wiretest.Of("Response", sampleResponse, DecodeResponse),
+	}
+)
+
+func TestMessagesRoundTrip(t *testing.T) {
+	for i, want := range []any{sampleRequest, sampleAwait, sampleResponse} {
+		got, err := messages[i].Decode(messages[i].Bytes)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
+
+func TestMessagesStayCompatible(t *testing.T) {
+	wiretest.StayCompatible(t, "testdata/messages.txt", messages...)
+}
+
+func TestDecodeRequestRejectsTooManyPartsAndUnknownAcks(t *testing.T) {
+	for _, parts := range [][]partition.ProduceRequest{make([]partition.ProduceRequest, MaxParts+1), {{Acks: 9}}} {
+		_, err := DecodeRequest(wiretest.Of("", Request{Parts: parts}, DecodeRequest).Bytes)
+		require.ErrorIs(t, err, wire.ErrMalformed)
+	}
+}
+
+func FuzzMessages(f *testing.F) {
+	for _, m := range messages {
+		f.Add(m.Bytes)
+	}
+	f.Fuzz(func(t *testing.T, head []byte) {
+		_, _ = DecodeRequest(head)
+		_, _ = DecodeAwaitRequest(head)
+		if resp, err := DecodeResponse(head); err == nil {
+			var w wire.Writer
+			resp.Encode(&w)
+			again, err := DecodeResponse(w.Bytes())
+			require.NoError(t, err)
+			require.Equal(t, resp, again)
+		}
+	})
+}

@@ -1,0 +1,245 @@
+package local
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica"
+)
+
+// This file has a partition's side of transactions. The rules are those of package txn.
+
+// maxJoinAge is how long after a Join request its response may be used. It is far below
+// [txn.MarkerMemory], so the log still knows any marker that has overtaken the response.
+const maxJoinAge = txn.MarkerMemory / 15
+
+// A Join is a coordinator's confirmation that the partition takes part in a transaction (rule T3).
+type Join struct {
+	Serial int64
+	Asked  time.Time // when the request was sent
+}
+
+// An OrphanReporter is a [Host] that wants to know of aborted orphans (rule T9).
+type OrphanReporter interface {
+	// OrphanAborted is called once the abort marker is committed. Until then, the replica may be a
+	// deposed leader that has merely missed the real marker.
+	OrphanAborted(t log.ProducerTransaction)
+}
+
+// An unjoinedReporter is a [Host] that wants to tell the orphans of rule T12 from those that have lost
+// their marker. UnjoinedAborted then replaces OrphanAborted for them.
+type unjoinedReporter interface {
+	UnjoinedAborted(t log.ProducerTransaction)
+}
+
+// An opener describes the request that has opened a transaction.
+type opener struct {
+	name     string
+	deferred bool
+}
+
+// leaderTransactions is a leader's knowledge of transactions that is not in its log. It ends with the role.
+type leaderTransactions struct {
+	// decidedBelow is the offset below which all transactions have a final verdict, even if its marker
+	// is not committed (rule T14). It can exceed the high watermark.
+	decidedBelow atomic.Int64
+	// revocableBelow is the end of the latest marker that counts only once it is committed. Only the
+	// owner accesses it.
+	revocableBelow log.Offset
+
+	openers sync.Map // the opener of each transaction that has begun in this role, by producer ID
+}
+
+func (t *leaderTransactions) reset() {
+	t.decidedBelow.Store(0)
+	t.revocableBelow = 0
+	t.openers.Clear()
+}
+
+// StableOffset returns the offset below which this replica knows all records, and the markers of their
+// transactions, to be committed. It may be called from any goroutine.
+func (c *Replica) StableOffset() log.Offset { return c.stableOffsetAt(c.HighWatermark()) }
+
+// stableOffsetAt returns the stable offset for a high watermark that the replica has had.
+func (c *Replica) stableOffsetAt(high log.Offset) log.Offset {
+	stable := c.Log.Stable(high)
+	if stable < high { // only decided records are deleted, even if a new leader cannot tell yet
+		stable = max(stable, c.Log.FirstUndeletedOffset())
+	}
+	return min(stable, high)
+}
+
+// readableOffsetAt returns the stable offset that readers get (rule T14). The caller must have loaded
+// high before, because a new role resets decidedBelow before it changes the log.
+func (c *Replica) readableOffsetAt(high log.Offset) log.Offset {
+	return max(c.stableOffsetAt(high), min(high, log.Offset(c.transactions.decidedBelow.Load())))
+}
+
+// admitTransactionalBatch returns OK if a transactional batch may go on to the sequence check. A
+// batch that would open a transaction in the log needs a Join that no marker has overtaken (rule T3),
+// unless it may defer that (rule T12).
+func (c *Replica) admitTransactionalBatch(now time.Time, p *Producer) partition.Code {
+	b := p.Batch
+	t, known := c.Log.TransactionOf(b.ProducerID())
+	open := known && t.First >= 0
+	if known && (b.ProducerEpoch() < t.ProducerEpoch || open && b.ProducerEpoch() == t.ProducerEpoch) {
+		return partition.OK // the sequence check refuses an old epoch
+	}
+	if _, duplicate, _ := c.Log.CheckProducer(b); duplicate {
+		return partition.OK
+	}
+	switch {
+	case p.DeferJoin && !open && (!known || b.ProducerEpoch() > t.ProducerEpoch):
+		return partition.OK
+	case p.Join == Join{}:
+		// Each Join writes to the coordinator's log, so retries would use up the space for verdicts.
+		if err := c.withSpace(p, b, func() error { return c.Log.CheckSpace(b) }); err != nil {
+			return c.handleAppendError(err)
+		}
+		p.NeedsJoin = true
+		return partition.TransactionCompleting
+	case p.Join.Serial <= t.LastSerial, now.Sub(p.Join.Asked) > maxJoinAge:
+		return partition.TransactionCompleting
+	case open: // the coordinator has opened a later transaction, so it owes no marker for this one
+		return c.abortOrphan(now, t)
+	}
+	return partition.OK
+}
+
+// rememberOpener is called for a batch that has just been appended at first. Only the batch that opens a
+// transaction counts, because the transactional ID of a later one is not verified.
+func (c *Replica) rememberOpener(p *Producer, first log.Offset) {
+	if p.Transaction == "" {
+		return
+	}
+	if t, _ := c.Log.TransactionOf(p.Batch.ProducerID()); t.First == first {
+		c.transactions.openers.Store(t.ProducerID, opener{p.Transaction, p.Join == Join{}})
+	}
+}
+
+// writeMarker appends the marker in p.Batch unless it is obsolete (rule T5). In both cases p then
+// waits for the log's end, because an earlier copy of the marker may not be committed yet.
+func (c *Replica) writeMarker(now time.Time, p *Producer, m log.Marker) partition.Code {
+	t, known := c.Log.TransactionOf(m.ProducerID)
+	// A coordinator that has lost records repeats serials, and no Join has checked that of a deferred batch.
+	endsOpenEpoch := p.EndsEpoch && t.First >= 0 && t.ProducerEpoch == m.ProducerEpoch
+	if known && (m.ProducerEpoch < t.ProducerEpoch || m.Serial <= t.LastSerial) && !endsOpenEpoch {
+		c.awaitCommitOfLogEnd(p)
+		return partition.OK
+	}
+	if known && t.First >= 0 && t.ProducerEpoch < m.ProducerEpoch { // the verdict is not meant for these batches
+		if code := c.abortOrphan(now, t); code != partition.OK {
+			return code
+		}
+	}
+	return c.appendMarker(now, p, m.Commit && p.EndsEpoch)
+}
+
+// appendMarker appends the marker in p.Batch, and makes p wait for its commit. A final marker is one that
+// readers may pass at once (rule T14).
+func (c *Replica) appendMarker(now time.Time, p *Producer, final bool) partition.Code {
+	b := p.Batch
+	first, err := c.Log.Append(c.Leader.Epoch(), b)
+	if err != nil {
+		return c.handleAppendError(err)
+	}
+	c.host.Appended(b, Appended{First: first, End: c.Log.End()})
+	c.transactions.openers.Delete(b.ProducerID())
+	if c.advanceReaders(final) && p.UntilReadable {
+		p.End, p.Batch = c.Log.End(), nil
+		p.Done(partition.OK)
+	} else {
+		c.awaitCommitOfLogEnd(p)
+	}
+	c.Step(now, replica.Appended{End: p.End})
+	c.FlushInline(now)
+	return partition.OK
+}
+
+// advanceReaders lets readers pass the marker at the log's end if it is final, and reports whether it did.
+// All earlier markers must be final or committed too, which is unknown for those of earlier leaders.
+func (c *Replica) advanceReaders(final bool) bool {
+	t, decided := &c.transactions, c.Log.End()
+	if !final {
+		t.revocableBelow = decided
+	}
+	if c.HighWatermark() < max(t.revocableBelow, c.Role().Begin) {
+		return false
+	}
+	if open := c.Log.OpenTransactions(); len(open) > 0 {
+		decided = open[0].First
+	}
+	t.decidedBelow.Store(int64(decided))
+	return true
+}
+
+// OverdueTransactions returns the open transactions about which the leader must ask their
+// coordinators (rules T9 and T13). One without a committed batch blocks no reader yet, so the question must not
+// get it aborted (rule T16). It may be called from any goroutine.
+func (c *Replica) OverdueTransactions(now time.Time) []log.ProducerTransaction {
+	high := c.HighWatermark()
+	return slices.DeleteFunc(c.Log.OpenTransactions(), func(t log.ProducerTransaction) bool {
+		return t.First >= high || now.Sub(t.Opened).Abs() < txn.UnjoinedCheckInterval // the clock may have been set back
+	})
+}
+
+// OrphanRequest returns the question about an overdue transaction. It may be called from any goroutine.
+func (c *Replica) OrphanRequest(now time.Time, t log.ProducerTransaction) txn.OrphanRequest {
+	req := txn.OrphanRequest{
+		ResolveRequest: txn.ResolveRequest{ProducerID: t.ProducerID, Participant: txn.Participant{Partition: c.ID}},
+		MayBeUnjoined:  true, Epoch: t.ProducerEpoch, AgeMs: now.Sub(t.Opened).Abs().Milliseconds(),
+	}
+	if o, ok := c.transactions.openers.Load(t.ProducerID); ok {
+		req.Name = o.(opener).name
+	}
+	return req
+}
+
+// AbortOrphan aborts a transaction whose coordinator owes no marker for it. The transaction must
+// have been open, in the role in, before the coordinator was asked. AbortOrphan does nothing if the
+// transaction or the role has ended since. The owner calls it.
+func (c *Replica) AbortOrphan(now time.Time, in *Role, asked log.ProducerTransaction) {
+	t, known := c.Log.TransactionOf(asked.ProducerID)
+	if c.Leader != nil && c.Role() == in && known && t.First == asked.First {
+		_ = c.abortOrphan(now, t) // after a failure, the transaction is still overdue at the next check
+	}
+}
+
+// abortOrphan appends an abort marker for an open transaction. The marker repeats the log's last
+// serial, so that it makes none of the coordinator's markers obsolete.
+func (c *Replica) abortOrphan(now time.Time, t log.ProducerTransaction) partition.Code {
+	abort := log.Marker{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Serial: t.LastSerial}
+	report := func(log.ProducerTransaction) {}
+	if host, ok := c.host.(unjoinedReporter); ok && c.isLikelyUnjoined(t) {
+		report = host.UnjoinedAborted
+	} else if host, ok := c.host.(OrphanReporter); ok {
+		report = host.OrphanAborted
+	}
+	code := c.appendMarker(now, &Producer{Batch: abort.Batch(now.UnixMilli()), Done: func(code partition.Code) {
+		if code == partition.OK {
+			report(t)
+		}
+	}}, false)
+	if code == partition.OK && c.Leader == nil {
+		return partition.NotLeader // the inline flush has failed
+	}
+	if code == partition.OK {
+		c.ScheduleFlush()
+	}
+	return code
+}
+
+// isLikelyUnjoined reports whether an orphan has deferred its Join or, if it began under another leader,
+// whether the partition has lost no records since.
+func (c *Replica) isLikelyUnjoined(t log.ProducerTransaction) bool {
+	if o, ok := c.transactions.openers.Load(t.ProducerID); ok {
+		return o.(opener).deferred
+	}
+	began, _ := c.Log.EpochAt(t.First)
+	return c.State.LossyEpoch <= began
+}
