@@ -170,7 +170,7 @@ func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, 
 	p.inner.Enqueue(ctx, &in, to)
 }
 
-// sendBounded implements [cluster.SendBounded].
+// sendBounded implements unexported.SendBounded.
 func (p *Producer) sendBounded(ctx context.Context, rec *Record, done func(error)) {
 	in := rec.toProducerRecord()
 	p.inner.Send(ctx, &in, produce.ReceiverFunc(func(_ produce.RecordMetadata, err error) {

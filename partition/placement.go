@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Place assigns replicas to the partitions of a new topic. Each returned list is in order of
+// Place assigns replicas to the new partitions of a topic. Each returned list is in order of
 // preference, with the preferred leader first. start is any non-negative number and selects the
 // broker at which the assignment begins. The result is deterministic and does not depend on the
 // order of brokers.
@@ -17,14 +17,10 @@ import (
 // as a separate rack. A fenced or stopping broker is a preferred leader only if no broker is
 // active. Voter-only brokers get no replicas.
 //
+// If the topic already has partitions, present has their replica lists, which count when balancing.
+//
 // The error matches [InvalidReplicas].
-func Place(brokers []Broker, partitions, replicas, start int) ([][]BrokerID, error) {
-	return PlaceMore(brokers, nil, partitions, replicas, start)
-}
-
-// PlaceMore is like [Place] for a topic that already has partitions. It takes their replica lists,
-// present, into account when balancing.
-func PlaceMore(brokers []Broker, present [][]BrokerID, partitions, replicas, start int) ([][]BrokerID, error) {
+func Place(brokers []Broker, present [][]BrokerID, partitions, replicas, start int) ([][]BrokerID, error) {
 	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b Broker) bool { return b.VoterOnly })
 	if partitions < 0 || replicas < 1 || start < 0 {
 		text := fmt.Sprintf("%d partitions of %d replicas from broker %d on", partitions, replicas, start)

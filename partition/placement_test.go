@@ -23,7 +23,7 @@ func TestReplicaPlacementSpreadsEvenlyOverBrokers(t *testing.T) {
 	for n := 1; n <= 9; n++ {
 		for replicas := 1; replicas <= n; replicas++ {
 			for partitions := range 50 {
-				placed, err := Place(brokersInRacks(make([]string, n)...), partitions, replicas, partitions*7)
+				placed, err := Place(brokersInRacks(make([]string, n)...), nil, partitions, replicas, partitions*7)
 				require.NoError(t, err)
 				require.Len(t, placed, partitions)
 				leads, holds := make([]int, n), make([]int, n)
@@ -49,9 +49,9 @@ func TestReplicaPlacementIsRackAwareAndEven(t *testing.T) {
 		racks := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c", "d"}), 1, 9).Draw(t, "racks")
 		brokers := brokersInRacks(racks...)
 		replicas := rapid.IntRange(1, len(brokers)).Draw(t, "replicas")
-		present, err := Place(brokers, rapid.IntRange(0, 20).Draw(t, "present"), replicas, rapid.IntRange(0, 9).Draw(t, "start"))
+		present, err := Place(brokers, nil, rapid.IntRange(0, 20).Draw(t, "present"), replicas, rapid.IntRange(0, 9).Draw(t, "start"))
 		require.NoError(t, err)
-		more, err := PlaceMore(brokers, present, rapid.IntRange(0, 20).Draw(t, "partitions"), replicas, rapid.IntRange(0, 9).Draw(t, "then"))
+		more, err := Place(brokers, present, rapid.IntRange(0, 20).Draw(t, "partitions"), replicas, rapid.IntRange(0, 9).Draw(t, "then"))
 		require.NoError(t, err)
 		size := make(map[string]int)
 		for _, rack := range racks {
@@ -79,7 +79,7 @@ func TestReplicaPlacementIsRackAwareAndEven(t *testing.T) {
 func TestPlacingAddedPartitionsEvensOutExistingImbalance(t *testing.T) {
 	brokers := brokersInRacks("", "", "", "")
 	present := [][]BrokerID{{1, 2}, {1, 2}, {2, 1}, {9, 1}}
-	more, err := PlaceMore(brokers, present, 8, 2, 0)
+	more, err := Place(brokers, present, 8, 2, 0)
 	require.NoError(t, err)
 	leads, holds := make([]int, 9), make([]int, 9)
 	for _, list := range slices.Concat(present, more) {
@@ -95,18 +95,18 @@ func TestPlacingAddedPartitionsEvensOutExistingImbalance(t *testing.T) {
 func TestReplicaPlacementSkipsVoterOnlyBrokers(t *testing.T) {
 	brokers := brokersInRacks("", "", "")
 	brokers[1].VoterOnly = true
-	placed, err := Place(brokers, 10, 2, 0)
+	placed, err := Place(brokers, nil, 10, 2, 0)
 	require.NoError(t, err)
 	for _, list := range placed {
 		require.ElementsMatch(t, ids(1, 3), list)
 	}
-	_, err = Place(brokers, 1, 3, 0)
+	_, err = Place(brokers, nil, 1, 3, 0)
 	require.ErrorIs(t, err, InvalidReplicas)
 	require.Equal(t, BrokerID(2), brokers[1].ID, "the caller's slice must not be modified")
 }
 
 func TestReplicaPlacementSpreadsFailoverLoad(t *testing.T) {
-	placed, err := Place(brokersInRacks("", "", "", "", "", ""), 60, 3, 0)
+	placed, err := Place(brokersInRacks("", "", "", "", "", ""), nil, 60, 3, 0)
 	require.NoError(t, err)
 	for dead := BrokerID(1); dead <= 6; dead++ {
 		successors := make([]int, 6)
@@ -122,7 +122,7 @@ func TestReplicaPlacementSpreadsFailoverLoad(t *testing.T) {
 
 func TestReplicaPlacementBeginsAtGivenBroker(t *testing.T) {
 	for start := range 6 {
-		placed, err := Place(brokersInRacks("", "", ""), 1, 1, start)
+		placed, err := Place(brokersInRacks("", "", ""), nil, 1, 1, start)
 		require.NoError(t, err)
 		require.Equal(t, [][]BrokerID{{BrokerID(start%3 + 1)}}, placed)
 	}
@@ -131,7 +131,7 @@ func TestReplicaPlacementBeginsAtGivenBroker(t *testing.T) {
 func TestReplicaPlacementUsesEveryRack(t *testing.T) {
 	racks := []string{"a", "a", "b", "b", "c", "c"}
 	for replicas := 1; replicas <= 6; replicas++ {
-		placed, err := Place(brokersInRacks(racks...), 24, replicas, 1)
+		placed, err := Place(brokersInRacks(racks...), nil, 24, replicas, 1)
 		require.NoError(t, err)
 		holds := make([]int, 6)
 		for _, list := range placed {
@@ -150,7 +150,7 @@ func TestReplicaPlacementUsesEveryRack(t *testing.T) {
 }
 
 func TestReplicaPlacementTreatsBrokerWithoutRackAsSeparateRack(t *testing.T) {
-	placed, err := Place(brokersInRacks("a", "a", "", ""), 12, 3, 0)
+	placed, err := Place(brokersInRacks("a", "a", "", ""), nil, 12, 3, 0)
 	require.NoError(t, err)
 	for _, list := range placed {
 		require.False(t, slices.Contains(list, 1) && slices.Contains(list, 2), "%v", list)
@@ -160,7 +160,7 @@ func TestReplicaPlacementTreatsBrokerWithoutRackAsSeparateRack(t *testing.T) {
 func TestReplicaPlacementPrefersActiveBrokersAsLeaders(t *testing.T) {
 	brokers := brokersInRacks("", "", "", "")
 	brokers[0].Fenced, brokers[2].Stopping = true, true
-	placed, err := Place(brokers, 8, 2, 0)
+	placed, err := Place(brokers, nil, 8, 2, 0)
 	require.NoError(t, err)
 	for _, list := range placed {
 		require.Contains(t, ids(2, 4), list[0])
@@ -168,16 +168,16 @@ func TestReplicaPlacementPrefersActiveBrokersAsLeaders(t *testing.T) {
 	for i := range brokers {
 		brokers[i].Fenced = true
 	}
-	_, err = Place(brokers, 8, 2, 0)
+	_, err = Place(brokers, nil, 8, 2, 0)
 	require.NoError(t, err, "fenced brokers are used if no broker is active")
 }
 
 func TestReplicaPlacementDoesNotDependOnBrokerOrder(t *testing.T) {
 	brokers := brokersInRacks("a", "b", "a", "b", "c")
-	want, err := Place(brokers, 11, 3, 4)
+	want, err := Place(brokers, nil, 11, 3, 4)
 	require.NoError(t, err)
 	slices.Reverse(brokers)
-	got, err := Place(brokers, 11, 3, 4)
+	got, err := Place(brokers, nil, 11, 3, 4)
 	require.NoError(t, err)
 	require.Equal(t, want, got)
 	require.Equal(t, BrokerID(5), brokers[0].ID, "the caller's slice must not be modified")
@@ -187,7 +187,7 @@ func TestReplicaPlacementRejectsInvalidArguments(t *testing.T) {
 	for _, in := range []struct{ brokers, partitions, replicas, start int }{
 		{2, 1, 3, 0}, {0, 1, 1, 0}, {2, 1, 0, 0}, {2, 1, -1, 0}, {2, -1, 1, 0}, {2, 1, 1, -1},
 	} {
-		_, err := Place(brokersInRacks(make([]string, in.brokers)...), in.partitions, in.replicas, in.start)
+		_, err := Place(brokersInRacks(make([]string, in.brokers)...), nil, in.partitions, in.replicas, in.start)
 		require.ErrorIs(t, err, InvalidReplicas, "%+v", in)
 	}
 }

@@ -51,14 +51,8 @@ func ReadCode(err error) partition.Code {
 }
 
 // CheckBatch validates a producer's batch before a leader appends it. If largest is positive, it is
-// the maximum batch size in bytes.
-func CheckBatch(b log.Batch, largest int) partition.Code {
-	return CheckBatchWithRecordValidator(b, largest, log.Batch.CheckRecordsWithin)
-}
-
-// CheckBatchWithRecordValidator is like [CheckBatch], but calls checkRecords instead of
-// [log.Batch.CheckRecordsWithin].
-func CheckBatchWithRecordValidator(b log.Batch, largest int, checkRecords func(b log.Batch, inflated int) error) partition.Code {
+// the maximum batch size in bytes. checkRecords has the contract of [log.Batch.CheckRecordsWithin].
+func CheckBatch(b log.Batch, largest int, checkRecords func(b log.Batch, inflated int) error) partition.Code {
 	one, rest, err := log.SplitBatch(b)
 	switch {
 	case err == nil && len(rest) > 0:

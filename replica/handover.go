@@ -8,7 +8,7 @@ import "slices"
 //
 // The caller repeats the call until it returns true. Records that are appended after the first call
 // are not awaited. From then on, the leader rejects all writes if its successor would be below MinISR,
-// because one uncommitted record would keep that successor from being [Leader.Authoritative].
+// because one uncommitted record would keep that successor from reporting its end to clients.
 func (l *Leader) PrepareHandover() (ready bool) {
 	if l.handoverEnd == nil {
 		l.handoverEnd = new(l.logEnd)

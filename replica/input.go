@@ -39,13 +39,6 @@ type (
 		State          partition.State // set if Code is OK
 	}
 
-	// AlterLost reports that the last ISR proposal got no response. The controller may still apply
-	// it, now or later. The next [Tick] resends it unchanged.
-	//
-	// Deprecated: Use [AlterISR.Input]. AlterLost does not name its proposal, so the timeout of an
-	// earlier one would resend the pending one while that is still in flight.
-	AlterLost struct{}
-
 	// Tick makes the leader check its timeouts. It may be stepped at any time, but is required only
 	// while [Leader.NeedsTick] returns true.
 	Tick struct{}
@@ -98,7 +91,6 @@ type (
 func (Appended) input()        {}
 func (Fetched) input()         {}
 func (ProposalResult) input()  {}
-func (AlterLost) input()       {}
 func (LogTrimmed) input()      {}
 func (Tick) input()            {}
 func (Flushed) input()         {}

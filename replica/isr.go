@@ -14,11 +14,10 @@ type isrProposal struct {
 	mayBeInFlightUntil time.Time // until this time an earlier attempt may still reach the controller
 }
 
-// markResponseLost records that the last attempt got no response. It does nothing if p is nil.
+// markResponseLost records that the last attempt got no response.
 func (p *isrProposal) markResponseLost(now time.Time, lag time.Duration) {
-	if p != nil {
-		p.responseLost, p.mayBeInFlightUntil = true, now.Add(lag)
-	}
+	p.responseLost = true
+	p.mayBeInFlightUntil = now.Add(lag)
 }
 
 // resendLostISRProposal returns the pending proposal, unchanged, if it got no response. Otherwise

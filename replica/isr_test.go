@@ -141,12 +141,7 @@ func TestLeaderProposesISRChanges(t *testing.T) {
 	}, {
 		name: "a lost proposal is resent unchanged",
 		isr:  two,
-		in:   append(joining[:2:2], AlterLost{}, appendAndFlush(10), 11*s, Tick{}),
-		want: join,
-	}, {
-		name: "a proposal whose call timed out is resent",
-		isr:  two,
-		in:   append(joining[:2:2], join.Input(AlterISRAnswer{}, false), Tick{}),
+		in:   append(joining[:2:2], lostResponse, appendAndFlush(10), 11*s, Tick{}),
 		want: join,
 	}, {
 		name: "the timeout of an earlier proposal does not resend the pending one",
@@ -159,7 +154,7 @@ func TestLeaderProposesISRChanges(t *testing.T) {
 	}, {
 		name: "a lost proposal is resent only once per loss",
 		isr:  two,
-		in:   append(joining[:2:2], AlterLost{}, Tick{}, Tick{}),
+		in:   append(joining[:2:2], lostResponse, Tick{}, Tick{}),
 	}, {
 		name: "nothing is sent while a proposal is in flight",
 		isr:  two,
@@ -296,12 +291,12 @@ func TestMaximalISRIncludesProposedMembersUntilProposalIsResolved(t *testing.T) 
 		{"StalePartitionEpoch leaves it pending", []any{rejectedISRProposal(12, partition.StalePartitionEpoch)}, two, all},
 		{"NewLeaderElected leaves it pending", []any{rejectedISRProposal(12, partition.NewLeaderElected)}, two, all},
 		{"UnknownTopic leaves it pending", []any{rejectedISRProposal(12, partition.UnknownTopic)}, two, all},
-		{"a lost response leaves it pending", []any{AlterLost{}}, two, all},
+		{"a lost response leaves it pending", []any{lostResponse}, two, all},
 		{"metadata of the same partition epoch leaves it pending", []any{metadataChange(leaderState(12, two, nil))}, two, all},
 		{"a refusal after a lost attempt leaves it pending",
-			[]any{AlterLost{}, Tick{}, rejectedISRProposal(12, partition.IneligibleReplica)}, two, all},
+			[]any{lostResponse, Tick{}, rejectedISRProposal(12, partition.IneligibleReplica)}, two, all},
 		{"a refusal ends it once the lost attempt has expired",
-			[]any{AlterLost{}, Tick{}, 10 * time.Second, rejectedISRProposal(12, partition.IneligibleReplica)}, two, two},
+			[]any{lostResponse, Tick{}, 10 * time.Second, rejectedISRProposal(12, partition.IneligibleReplica)}, two, two},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -313,6 +308,9 @@ func TestMaximalISRIncludesProposedMembersUntilProposalIsResolved(t *testing.T) 
 	}
 }
 
+// lostResponse reports that the proposal based on partition epoch 12 got no response.
+var lostResponse = alterISRRequest(12).Input(AlterISRAnswer{}, false)
+
 func TestLeaderNeedsTimerOnlyForLaggingFollowerOrLostISRProposal(t *testing.T) {
 	l := newTestLeader(func(c *LeaderConfig) { c.State.ISR = brokerIDs{1, 2} })
 	runLeader(t, l, fetchAckedUpTo(2, 1, 0))
@@ -323,7 +321,7 @@ func TestLeaderNeedsTimerOnlyForLaggingFollowerOrLostISRProposal(t *testing.T) {
 	require.False(t, l.NeedsTick(), "a follower outside the ISR that never caught up needs no tick")
 	runLeader(t, l, fetchAckedUpTo(3, 1, 10))
 	require.False(t, l.NeedsTick(), "a proposal in flight needs no tick")
-	runLeader(t, l, AlterLost{})
+	runLeader(t, l, lostResponse)
 	require.True(t, l.NeedsTick(), "a lost proposal must be resent")
 	runLeader(t, l, Tick{}, ProposalResult{12, partition.OK, leaderState(13, brokerIDs{1, 2, 3}, nil)})
 	require.False(t, l.NeedsTick())
@@ -352,7 +350,7 @@ func TestLeaderReportsRecoveryAfterUncleanElection(t *testing.T) {
 	report.Recovered = true
 	require.Equal(t, report, runLeader(t, l, Tick{}).Propose)
 	require.False(t, l.NeedsTick(), "the proposal is in flight")
-	require.Equal(t, report, runLeader(t, l, AlterLost{}, Tick{}).Propose, "a lost proposal is resent")
+	require.Equal(t, report, runLeader(t, l, lostResponse, Tick{}).Propose, "a lost proposal is resent")
 	require.Nil(t, runLeader(t, l, ProposalResult{PartitionEpoch: 12, State: leaderState(13, brokerIDs{1}, nil)}, Tick{}).Propose)
 	require.False(t, l.NeedsTick())
 }

@@ -105,8 +105,6 @@ func (l *Leader) Step(now time.Time, in Input) Output {
 	case ProposalResult:
 		l.handleProposalResult(now, in)
 		out.Propose = l.maybeProposeISRChange(now, false)
-	case AlterLost:
-		l.pendingISRProposal.markResponseLost(now, l.maxLag)
 	case Tick:
 		l.lastRejectedProposal = nil
 		if out.Propose = l.resendLostISRProposal(); out.Propose == nil {
@@ -199,10 +197,6 @@ func (l *Leader) Epoch() log.Epoch { return l.state.Epoch }
 
 // HighWatermark returns the offset below which this replica knows all records to be committed.
 func (l *Leader) HighWatermark() log.Offset { return l.highWatermark }
-
-// Authoritative reports whether the high watermark covers all records committed in earlier epochs.
-// Until it does, the leader must not report the end offset to clients.
-func (l *Leader) Authoritative() bool { return l.highWatermark >= l.epochStartOffset }
 
 // CanAppend returns OK, or the code with which a write with these acks must be rejected before it
 // is appended.

@@ -342,10 +342,10 @@ func TestLeaderReportsDeletedRecordsAndRemovedTombstones(t *testing.T) {
 
 func TestLeaderTrustsHighWatermarkFromEpochStartAndEnforcesMinISR(t *testing.T) {
 	l := newTestLeader(func(c *LeaderConfig) { c.End, c.Flushed, c.HighWatermark = 10, 10, 8 })
-	require.False(t, l.Authoritative(), "the high watermark is below the start of the epoch")
+	require.Less(t, l.HighWatermark(), l.epochStartOffset, "the high watermark is below the start of the epoch")
 	require.Equal(t, log.Epoch(5), l.Epoch())
 	runLeader(t, l, fetchAckedUpTo(2, 1, 10), fetchAckedUpTo(3, 1, 10))
-	require.True(t, l.Authoritative())
+	require.Equal(t, l.epochStartOffset, l.HighWatermark())
 
 	require.Equal(t, partition.OK, l.CanAppend(partition.AcksAll))
 	runLeader(t, l, metadataChange(leaderState(13, brokerIDs{1}, brokerIDs{2, 3})))

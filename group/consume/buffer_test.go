@@ -51,7 +51,7 @@ func TestPausedPartitionsNeitherStarveOthersNorGrowMemory(t *testing.T) {
 			c := newTestConsumer(t, Config{Partitions: tps, BufferBytes: buffer, FetchBytes: 1}, f)
 			next := make([]log.Offset, partitions)
 			poll := func() TopicPartition {
-				recs, err := c.Poll(ctx, 1)
+				recs, err := Poll(ctx, c, 1, copyRecord)
 				require.NoError(t, err)
 				p := recs[0].Partition
 				require.Equal(t, next[p], recs[0].Offset)
@@ -87,7 +87,7 @@ func TestPollLimitsMemoryOfDecodedRecords(t *testing.T) {
 				c := newTestConsumer(t, Config{Partitions: fillPartitions(f, 16, tc.value, tc.headers), BufferBytes: 64 << 10}, f)
 				maxRecords := 0
 				for total := 0; total < 160; {
-					recs, err := c.Poll(t.Context(), 1000)
+					recs, err := Poll(t.Context(), c, 1000, copyRecord)
 					require.NoError(t, err)
 					total, maxRecords = total+len(recs), max(maxRecords, len(recs))
 					synctest.Wait()

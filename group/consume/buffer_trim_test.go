@@ -88,7 +88,7 @@ func TestTrimmedBuffersDeliverEachRecordOnce(t *testing.T) {
 			defer cancel()
 			for len(want) > 0 {
 				pollCtx, cancelPoll := context.WithTimeout(ctx, time.Second)
-				recs, _ := c.Poll(pollCtx, 1+random.IntN(30))
+				recs, _ := Poll(pollCtx, c, 1+random.IntN(30), copyRecord)
 				cancelPoll()
 				require.NoError(t, ctx.Err())
 				for _, rec := range recs {
@@ -145,13 +145,13 @@ func TestTrimmedBatchCountsOnceInStats(t *testing.T) {
 		tp := testTopicPartition(0)
 		c := newTestConsumer(t, Config{Partitions: []TopicPartition{tp}, BufferBytes: size / 10}, f)
 		for left := 1000; left > 0; {
-			recs, err := c.Poll(t.Context(), 100)
+			recs, err := Poll(t.Context(), c, 100, copyRecord)
 			require.NoError(t, err)
 			left -= len(recs)
 			require.NoError(t, c.Pause(tp))
 			synctest.Wait()
 			require.NoError(t, c.Resume(tp))
 		}
-		require.Equal(t, []TopicStats{{Topic: "a", Records: 1000, Bytes: int64(size)}}, Total(c.Counts()).Topics)
+		require.Equal(t, []TopicStats{{Topic: "a", Records: 1000, Bytes: int64(size)}}, Total(c.cfg.Counts).Topics)
 	})
 }

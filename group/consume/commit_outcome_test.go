@@ -61,11 +61,11 @@ func consumerWithProcessedRecord(t *testing.T, cfg Config) (*fakeCluster, *Consu
 	f.assignPartitions(testPartitionID(0))
 	cfg.CommitInterval = time.Hour
 	c := newTestConsumer(t, cfg, f)
-	recs, err := c.Poll(t.Context(), 1)
+	recs, err := Poll(t.Context(), c, 1, copyRecord)
 	require.NoError(t, err)
 	brief, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	_, err = c.Poll(brief, 1)
+	_, err = Poll(brief, c, 1, copyRecord)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	return f, c, recs
 }

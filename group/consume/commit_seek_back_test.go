@@ -19,7 +19,7 @@ func TestCommitOfTheConfirmedOffsetIsSentAfterAnUnknownOutcome(t *testing.T) {
 			f.appendRecords(id, 2)
 			f.assignPartitions(id)
 			c := newTestConsumer(t, manualCommitConfig(), f)
-			recs, err := c.Poll(t.Context(), 2)
+			recs, err := Poll(t.Context(), c, 2, copyRecord)
 			require.NoError(t, err)
 			require.NoError(t, c.Commit(t.Context(), recs[0]))
 
@@ -41,7 +41,7 @@ func TestCommitOfTheConfirmedOffsetIsSentAfterAnUnknownOutcome(t *testing.T) {
 			place := TopicPartition{recs[0].Topic, recs[0].Partition}
 			if withRecords {
 				require.NoError(t, c.Seek(place, 0))
-				recs, err = c.Poll(t.Context(), 1)
+				recs, err = Poll(t.Context(), c, 1, copyRecord)
 				require.NoError(t, err)
 			} else {
 				require.NoError(t, c.Seek(place, 1))

@@ -155,13 +155,13 @@ func pollFourPartitions(t *testing.T, f *fakeCluster) *Consumer {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close(context.Background())) })
 	for left := 20; left > 0; {
-		recs, err := c.Poll(t.Context(), 20)
+		recs, err := Poll(t.Context(), c, 20, copyRecord)
 		require.NoError(t, err)
 		left -= len(recs)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	_, err = c.Poll(ctx, 1) // marks them as processed, which must not affect a manual commit
+	_, err = Poll(ctx, c, 1, copyRecord) // marks them as processed, which must not affect a manual commit
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	return c
 }

@@ -79,10 +79,10 @@ func TestLeavingRecordsLoopCommitsOnlyProcessedRecords(t *testing.T) {
 	}, {
 		name: "Poll finishes the records of the previous Poll",
 		leave: func(c *Consumer, ctx context.Context, _ func()) {
-			recs, err := c.Poll(ctx, 2)
+			recs, err := Poll(ctx, c, 2, copyRecord)
 			require.NoError(t, err)
 			require.Equal(t, []log.Offset{0, 1}, offsetsOf(recs))
-			recs, err = c.Poll(ctx, 1)
+			recs, err = Poll(ctx, c, 1, copyRecord)
 			require.NoError(t, err)
 			require.Equal(t, []log.Offset{2}, offsetsOf(recs))
 			require.NoError(t, c.Commit(ctx))
@@ -141,7 +141,7 @@ func TestManualCommitModeDisablesAutoCommit(t *testing.T) {
 			}
 		}
 		require.EqualValues(t, -1, f.committedOffset(testPartitionID(0)))
-		recs, err := c.Poll(t.Context(), 100)
+		recs, err := Poll(t.Context(), c, 100, copyRecord)
 		require.NoError(t, err)
 		require.Equal(t, []log.Offset{5, 6, 7, 8, 9}, offsetsOf(recs))
 		require.NoError(t, c.Commit(t.Context(), recs[1], recs[0]))

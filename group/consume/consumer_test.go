@@ -46,7 +46,7 @@ func TestConcurrentReadsOfOneConsumerReturnErrInUse(t *testing.T) {
 		f.appendRecords(testPartitionID(0), 10)
 		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}}, f)
 		for range c.Records(t.Context()) {
-			_, err := c.Poll(t.Context(), 1)
+			_, err := Poll(t.Context(), c, 1, copyRecord)
 			require.ErrorIs(t, err, ErrInUse)
 			for _, err := range c.Records(t.Context()) {
 				require.ErrorIs(t, err, ErrInUse)
@@ -109,7 +109,7 @@ func TestPollResumesWherePreviousPollStopped(t *testing.T) {
 		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0), testTopicPartition(1)}}, f)
 		var all []Record
 		for len(all) < 100 {
-			recs, err := c.Poll(t.Context(), 1+len(all)%9)
+			recs, err := Poll(t.Context(), c, 1+len(all)%9, copyRecord)
 			require.NoError(t, err)
 			require.LessOrEqual(t, len(recs), 1+len(all)%9)
 			all = append(all, recs...)
@@ -123,3 +123,5 @@ func TestPollResumesWherePreviousPollStopped(t *testing.T) {
 		}
 	})
 }
+
+func copyRecord(r *Record) Record { return *r }

@@ -40,7 +40,7 @@ func TestEmptyBatchesAreSkipped(t *testing.T) {
 			c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, FetchBytes: bytes}, f)
 			var got []Record
 			for len(got) < len(offsetsAfterCompaction)+2 {
-				recs, err := c.Poll(t.Context(), 4)
+				recs, err := Poll(t.Context(), c, 4, copyRecord)
 				require.NoError(t, err)
 				require.NotEmpty(t, recs)
 				got = append(got, recs...)
@@ -59,7 +59,7 @@ func TestCommitAdvancesOverOffsetsRemovedByCompaction(t *testing.T) {
 	}
 	poll := func(ctx context.Context, c *Consumer) {
 		for ctx.Err() == nil {
-			_, _ = c.Poll(ctx, 3)
+			_, _ = Poll(ctx, c, 3, copyRecord)
 		}
 		ended, cancel := context.WithCancel(context.Background())
 		defer cancel()
@@ -94,7 +94,7 @@ func TestSkippingEmptyBatchesDoesNotCommitUnprocessedRecords(t *testing.T) {
 		writeCompactedLog(f)
 		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
-		recs, err := c.Poll(t.Context(), 100)
+		recs, err := Poll(t.Context(), c, 100, copyRecord)
 		require.NoError(t, err)
 		require.Equal(t, offsetsAfterCompaction, offsetsOf(recs))
 		require.NoError(t, c.Commit(t.Context()))
@@ -116,7 +116,7 @@ func TestCompressedBatchesAreRead(t *testing.T) {
 			c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, Start: At, From: 100}, f)
 			recs := readRecords(t, t.Context(), c, 200)
 			require.EqualValues(t, 100, recs[0].Offset)
-			recs, err := c.Poll(t.Context(), 1000)
+			recs, err := Poll(t.Context(), c, 1000, copyRecord)
 			require.NoError(t, err)
 			require.Len(t, recs, 201, "the unfinished last record is delivered again")
 			require.Equal(t, "499", string(recs[200].Value))

@@ -13,7 +13,7 @@
 //   - Requesting the next record marks the previous one as processed. The consumer commits
 //     processed records in the background, and when the loop ends.
 //   - Leaving the loop with break, return or a panic leaves the current record unprocessed. The
-//     next loop starts with that record, unless it was passed to [Consumer.Commit]. [Consumer.Poll]
+//     next loop starts with that record, unless it was passed to [Consumer.Commit]. [Poll]
 //     follows the same rules, with a batch in place of a record.
 //   - The consumer commits only processed records, unless the caller passes others to Commit. With
 //     the start modes Latest and AtTime, the start offset is committed before the first record is

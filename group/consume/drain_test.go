@@ -41,7 +41,7 @@ func newDrainingReader(t *testing.T, cfg Config) *drainingReader {
 func (r *drainingReader) poll() (partitions []partition.PartitionID) {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
-	recs, err := r.Poll(ctx, 1)
+	recs, err := Poll(ctx, r.Consumer, 1, copyRecord)
 	if err != nil {
 		require.ErrorIs(r.t, err, context.DeadlineExceeded)
 	}

@@ -123,7 +123,7 @@ func TestExternallyStoredOffsetPastLogEndIsAnError(t *testing.T) {
 		cfg.External = &fakeDatabase{nextOffsets: map[StoredPartition]log.Offset{testStoredPartition(0): 50}}
 		c := newTestConsumer(t, cfg, f)
 		for range 2 {
-			_, err := c.Poll(t.Context(), 1)
+			_, err := Poll(t.Context(), c, 1, copyRecord)
 			require.ErrorIs(t, err, partition.OutOfRange)
 			require.ErrorContains(t, err, "the external offset is 50, and the partition ends at 10")
 		}
@@ -156,7 +156,7 @@ func TestOffsetDatabaseOutageFailsConsumerOnlyAtStartup(t *testing.T) {
 		for range 2 {
 			startTime := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			_, err := c.Poll(ctx, 1)
+			_, err := Poll(ctx, c, 1, copyRecord)
 			cancel()
 			require.ErrorContains(t, err, `external offsets of group "g": no connection`)
 			require.InDelta(t, 10, time.Since(startTime).Seconds(), 0.5)
@@ -172,9 +172,9 @@ func TestOffsetDatabaseOutageFailsConsumerOnlyAtStartup(t *testing.T) {
 		f.assignPartitions(testPartitionID(0), testPartitionID(1))
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		_, err := c.Poll(ctx, 1) // redelivers the record at which the loop ended
+		_, err := Poll(ctx, c, 1, copyRecord) // redelivers the record at which the loop ended
 		require.NoError(t, err)
-		_, err = c.Poll(ctx, 1)
+		_, err = Poll(ctx, c, 1, copyRecord)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.InDelta(t, 10, warnings.Load(), 1)
 	})
@@ -199,7 +199,7 @@ func TestHangingOrReadOnlyOffsetDatabaseFailsConsumer(t *testing.T) {
 				c := newTestConsumer(t, cfg, f)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				_, err := c.Poll(ctx, 1)
+				_, err := Poll(ctx, c, 1, copyRecord)
 				require.ErrorContains(t, err, `external offsets of group "g"`)
 				require.NoError(t, ctx.Err())
 			})

@@ -16,7 +16,7 @@ func TestScanLooksUpPendingPartitionsOncePerMetadataChange(t *testing.T) {
 		c := newTestConsumer(t, Config{Topics: []string{"a"}, AllPartitions: true, Start: Earliest}, f)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go func() { _, _ = c.Poll(ctx, 1) }()
+		go func() { _, _ = Poll(ctx, c, 1, copyRecord) }()
 		time.Sleep(100 * time.Millisecond)
 		lookupsDuring := func(do func()) (n int) {
 			synctest.Wait()

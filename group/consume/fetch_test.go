@@ -205,7 +205,7 @@ func TestFetchCostIsIndependentOfIdlePartitions(t *testing.T) {
 		c := newTestConsumer(t, Config{Partitions: tps}, f)
 		for n := range records {
 			f.appendRecords(testPartitionID(7*n%partitions), 1)
-			recs, err := c.Poll(t.Context(), 1)
+			recs, err := Poll(t.Context(), c, 1, copyRecord)
 			require.NoError(t, err)
 			require.EqualValues(t, 7*n%partitions, recs[0].Partition)
 			synctest.Wait()

@@ -234,7 +234,7 @@ func TestFatalCoordinatorErrorFailsEveryPoll(t *testing.T) {
 		f.injectFault = func(string) (partition.Code, error) { return partition.Unsupported, nil }
 		c := newTestConsumer(t, groupConfig(), f)
 		for range 2 {
-			_, err := c.Poll(t.Context(), 1)
+			_, err := Poll(t.Context(), c, 1, copyRecord)
 			require.ErrorIs(t, err, partition.Unsupported)
 		}
 		require.NoError(t, c.Close(t.Context()))

@@ -29,7 +29,7 @@ func TestRedeliveryFetchesOnlyModifiedBatchAgain(t *testing.T) {
 				}
 				break
 			}
-			recs, err := c.Poll(t.Context(), 100)
+			recs, err := Poll(t.Context(), c, 100, copyRecord)
 			require.NoError(t, err)
 			require.Len(t, recs, 90)
 			again := recs[0]

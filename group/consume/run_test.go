@@ -46,10 +46,10 @@ func TestStartAtOffsetFailsWhenTopicIsRecreated(t *testing.T) {
 		f := newFakeCluster()
 		f.appendRecords(testPartitionID(0), 5)
 		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, Start: At, From: 4}, f)
-		_, err := c.Poll(t.Context(), 1)
+		_, err := Poll(t.Context(), c, 1, copyRecord)
 		require.NoError(t, err)
 		f.recreateTopics(10)
-		_, err = c.Poll(t.Context(), 1)
+		_, err = Poll(t.Context(), c, 1, copyRecord)
 		require.ErrorIs(t, err, partition.UnknownTopic)
 	})
 }
@@ -64,7 +64,7 @@ func TestCommitOfRecordFromDeletedTopicIsRejected(t *testing.T) {
 		cfg.Manual = true
 		c := newTestConsumer(t, cfg, f)
 		next := func() Record {
-			recs, err := c.Poll(t.Context(), 1)
+			recs, err := Poll(t.Context(), c, 1, copyRecord)
 			require.NoError(t, err)
 			return recs[0]
 		}
@@ -106,7 +106,7 @@ func TestConsumerWithoutGroupReadsNewlyAddedPartitions(t *testing.T) {
 			defer cancel()
 			got := make(map[TopicPartition]log.Offset)
 			for range old + 3 {
-				recs, err := c.Poll(ctx, 1)
+				recs, err := Poll(ctx, c, 1, copyRecord)
 				require.NoError(t, err)
 				got[TopicPartition{recs[0].Topic, recs[0].Partition}] = recs[0].Offset
 			}

@@ -76,9 +76,6 @@ func Total(all ...*Counts) *Stats {
 	}
 }
 
-// Counts returns the counters that c updates.
-func (c *Consumer) Counts() *Counts { return c.cfg.Counts }
-
 // flushPartitionStats adds the given bytes, and the records of p delivered since the last call, to
 // the statistics. Updating them per record would be too slow, because consumers share the counters.
 // The caller must hold mu.

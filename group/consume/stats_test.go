@@ -25,7 +25,7 @@ func TestSharedStatsAccumulateAcrossConsumers(t *testing.T) {
 		s := Total(counts)
 		require.Equal(t, []TopicStats{{Group: "g", Topic: "a", Records: 3}}, s.Topics)
 		require.Equal(t, []GroupStats{{Group: "g", Rebalances: 1}}, s.Groups)
-		recs, err := c.Poll(t.Context(), 10)
+		recs, err := Poll(t.Context(), c, 10, copyRecord)
 		require.NoError(t, err)
 		require.Len(t, recs, 3, "the unfinished record is delivered again")
 		require.NoError(t, c.Close(t.Context()))
@@ -47,7 +47,7 @@ func TestStatsCountFailedCommits(t *testing.T) {
 		f.appendRecords(testPartitionID(0), 5)
 		c := newTestConsumer(t, groupConfig(), f)
 		readRecords(t, t.Context(), c, 1)
-		failed := func() int64 { return Total(c.Counts()).Groups[0].CommitErrors }
+		failed := func() int64 { return Total(c.cfg.Counts).Groups[0].CommitErrors }
 		f.withLock(func() { f.diskDelay = time.Hour })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -41,7 +41,7 @@ func TestPauseAroundEachPollDecompressesEachBatchOnce(t *testing.T) {
 		c := newTestConsumer(t, Config{Partitions: all, BufferBytes: 60 << 10}, f)
 		readers := make(map[*log.RecordReader]bool)
 		for left := shape.partitions * shape.batches * shape.records; left > 0; {
-			recs, err := c.Poll(t.Context(), 50)
+			recs, err := Poll(t.Context(), c, 50, copyRecord)
 			require.NoError(t, err)
 			left -= len(recs)
 			require.NoError(t, c.Pause(all...))

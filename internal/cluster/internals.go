@@ -36,20 +36,6 @@ func RegisterRoot(funcs RootFuncs) struct{} {
 	return struct{}{}
 }
 
-// Of is the untyped form of unexported.Client, for the nested modules only.
-func Of(client any) ClientInternals { return Root.Client(client) }
-
-// ValidateRecord is the untyped form of unexported.ValidateRecord, for the nested modules only.
-func ValidateRecord(ctx context.Context, producer, record any) error {
-	return Root.ValidateRecord(ctx, producer, record)
-}
-
-// SendBounded is like SendAsync of a *samsa.Producer with a *samsa.Record, but ctx also limits the
-// queued record, as it does for Send. It is for the nested modules only.
-func SendBounded(ctx context.Context, producer, record any, done func(error)) {
-	Root.SendBounded(ctx, producer, record, done)
-}
-
 // ClientInternals holds the parts of a *samsa.Client that the upper layers need.
 type ClientInternals struct {
 	Router *Router

@@ -67,7 +67,7 @@ func TestLeaderChangeAndCloseCancelConsumersFetchAtOnce(t *testing.T) {
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		_, err = c.Poll(ctx, 1) // starts the consumer
+		_, err = consume.Poll(ctx, c, 1, func(r *consume.Record) consume.Record { return *r }) // starts the consumer
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		time.Sleep(100 * time.Millisecond)
 		require.Equal(t, 1, r.CallsInFlight())

@@ -46,7 +46,7 @@ func (t *Transactor) begin(ctx context.Context) *Tx {
 	if t.defersJoins() {
 		wrote = tx.deferJoin
 	}
-	t.cfg.Producer.BeginDeferredTransaction(tx.name, t.identity.ID, t.identity.Epoch, wrote)
+	t.cfg.Producer.BeginTransaction(tx.name, t.identity.ID, t.identity.Epoch, wrote)
 	t.cfg.Cluster.running.Store(tx)
 	return tx
 }

@@ -76,3 +76,8 @@ func ResetPosition(ctx context.Context, p *samsa.Partition, start samsa.Start) (
 	pos, err := cluster.Root.ResetPosition(ctx, p, start)
 	return pos.(samsa.Position), err
 }
+
+// SendBounded is like [samsa.Producer.SendAsync], but ctx also limits the queued record, as it does for Send.
+func SendBounded(ctx context.Context, p *samsa.Producer, rec *samsa.Record, done func(error)) {
+	cluster.Root.SendBounded(ctx, p, rec, done)
+}

@@ -91,14 +91,14 @@ func TestOnlyBackloggedTransactionLeavesTheSmallBatches(t *testing.T) {
 			p, err := New(Config{}, c)
 			require.NoError(t, err)
 			if tc.isTransactional {
-				p.BeginTransaction("import", 1, 0)
+				p.BeginTransaction("import", 1, 0, nil)
 			}
 			began := time.Now()
 			sendAndFlush(t, p, newEvents(12_000, 1000))
 			require.Equal(t, tc.isSmall, slices.Max(c.batchSizes) <= keyhistory.BatchBytes, "%+v", tc)
 			if tc.isTransactional {
 				require.Less(t, time.Since(began), 5*time.Second)
-				p.BeginTransaction("import", 1, 1)
+				p.BeginTransaction("import", 1, 1, nil)
 			}
 			require.Equal(t, keyhistory.BatchBytes, p.queues()[0].batchSizeLimit())
 			require.NoError(t, p.Close(t.Context()))

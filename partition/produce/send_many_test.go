@@ -118,7 +118,7 @@ func TestSendManyBehavesLikeRepeatedSend(t *testing.T) {
 			}
 			require.Greater(t, written, len(sent)/3, "seed %d", seed)
 			var counted TopicStats
-			for _, c := range Total(p.Counts()).Topics {
+			for _, c := range Total(p.cfg.Counts).Topics {
 				counted.Records += c.Records
 				counted.Failed += c.Failed + c.Unknown
 			}

@@ -70,9 +70,6 @@ func Total(all ...*Counts) *Stats {
 	return &s
 }
 
-// Counts returns the statistics to which p contributes.
-func (p *Producer) Counts() *Counts { return p.cfg.Counts }
-
 // Buffered returns the size in bytes of the records that have no result yet.
 func (p *Producer) Buffered() int {
 	p.memoryBudget.mu.Lock()

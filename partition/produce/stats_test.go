@@ -78,6 +78,6 @@ func TestStatsCountUnknownTopicsUnderEmptyName(t *testing.T) {
 			_, err := p.SendSync(t.Context(), &Record{Topic: name})
 			require.ErrorIs(t, err, ErrTimeout)
 		}
-		require.Equal(t, []TopicStats{{Failed: 2}}, Total(p.Counts()).Topics)
+		require.Equal(t, []TopicStats{{Failed: 2}}, Total(p.cfg.Counts).Topics)
 	})
 }

@@ -19,15 +19,12 @@ type transaction struct {
 // may be pending, so call Flush first.
 //
 // A batch that cannot keep its sequence numbers then fails, and the transaction must be aborted.
-func (p *Producer) BeginTransaction(name string, id int64, epoch int16) {
-	p.BeginDeferredTransaction(name, id, epoch, nil)
-}
-
-// BeginDeferredTransaction is like [Producer.BeginTransaction]. Unless wrote is nil, the batches have
+//
+// Unless wrote is nil, the batches have
 // [partition.ProduceRequest.DeferJoin], and the caller must tell the coordinator of each partition for
 // which wrote is called. That happens concurrently, after each attempt that may have appended a batch,
 // and before its records complete.
-func (p *Producer) BeginDeferredTransaction(name string, id int64, epoch int16, wrote func(partition.ID)) {
+func (p *Producer) BeginTransaction(name string, id int64, epoch int16, wrote func(partition.ID)) {
 	p.transaction.Store(&transaction{name, id, epoch, wrote})
 }
 

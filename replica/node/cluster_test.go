@@ -215,7 +215,7 @@ func (c *testCluster) brokerConfig(id partition.BrokerID) Config {
 }
 
 func (c *testCluster) startBroker(id partition.BrokerID) {
-	n, err := Open(c.brokerConfig(id))
+	n, err := Open(context.Background(), c.brokerConfig(id))
 	require.NoError(c.t, err)
 	c.runNode(id, n)
 }

@@ -81,11 +81,11 @@ func (r *Replica) prepareInProcessReplication(c *inProcessReplicator, o *produce
 // collectFetch takes over a ready fetch if it allows in-process replication, and otherwise wakes
 // its goroutine.
 func (c *inProcessReplicator) collectFetch(p *local.Delayed) {
-	if b, ok := p.Bell.(*requestWaker); ok && b.inProcessFetch != nil {
+	if b, ok := p.Waker.(*requestWaker); ok && b.inProcessFetch != nil {
 		c.readyFetches = append(c.readyFetches, b.inProcessFetch)
 		return
 	}
-	p.Bell.Ring(p)
+	p.Waker.Ring(p)
 }
 
 // serveCollectedFetches serves the collected fetches. The caller must not own any replica.
@@ -114,7 +114,7 @@ func (r *Replica) WakeDelayedFetches() {
 		r.TakeReadyDelayedFetches(c.collectFetchFunc)
 		return
 	}
-	r.Copy.WakeDelayedFetches()
+	r.Replica.WakeDelayedFetches()
 }
 
 // tryAcquireExclusiveAccess makes the caller the owner of the replica if it is idle, and reports
@@ -239,7 +239,7 @@ func (n *Node) tryProcessNextFetch(now time.Time, s *activeFetch, req *replica.F
 		*part = local.Part{Served: replica.ServeFetch(p, partition.UnknownPartition)}
 		s.processOp.reset(req.From, s.Number, p, part)
 		r.performOpAndRelease(now, &s.processOp)
-		part.Copy, part.Role = &r.Copy, s.processOp.role
+		part.Replica, part.Role = &r.Replica, s.processOp.role
 	}
 	return true
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/hex"
 	"errors"
 	"path/filepath"
@@ -11,12 +12,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 // fileHex returns a file's contents as hex, or "" if it does not exist.
@@ -41,7 +43,7 @@ func TestOpenFailsIfShutdownMarkerRemovalIsNotDurable(t *testing.T) {
 	require.NoError(t, disk.MkdirAll("data"))
 	writeCleanShutdownMarker(t, disk, 5)
 	disk.FailNth(logtest.SyncDir, 1, errors.New("bad disk"))
-	_, err := Open(c.brokerConfig(1))
+	_, err := Open(context.Background(), c.brokerConfig(1))
 	require.ErrorContains(t, err, "bad disk")
 }
 
@@ -81,7 +83,7 @@ func TestCloseWritesCleanShutdownMarkerUnlessNodeFailed(t *testing.T) {
 			c.quorum.setLeader(partition.NoBroker)
 			require.NoError(t, c.stopBroker(1))
 			writeCleanShutdownMarker(t, c.brokers[1].disk, 4)
-			n, err := Open(c.brokerConfig(1))
+			n, err := Open(context.Background(), c.brokerConfig(1))
 			require.NoError(t, err)
 			require.Empty(t, fileHex(t, c.brokers[1].disk, "data/clean"))
 			require.NoError(t, n.Close())
@@ -127,7 +129,7 @@ func TestCrashFlagsUnsyncedTopicsForPossibleDataLoss(t *testing.T) {
 					require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
 				}
 				tt.stop(c)
-				n, err := Open(c.brokerConfig(1))
+				n, err := Open(context.Background(), c.brokerConfig(1))
 				require.NoError(t, err)
 				var got []string
 				for _, id := range n.dir.Suspects() {
@@ -158,7 +160,7 @@ func TestPossibleDataLossIsRememberedUntilReportedToController(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, f.Close())
 		for range 2 { // each process dies before it registers
-			n, err := Open(c.brokerConfig(1))
+			n, err := Open(context.Background(), c.brokerConfig(1))
 			require.NoError(t, err)
 			require.Equal(t, []partition.ID{id}, n.dir.Suspects())
 			disk.Fail(errKilled)
@@ -169,7 +171,7 @@ func TestPossibleDataLossIsRememberedUntilReportedToController(t *testing.T) {
 		c.waitUnfenced(1)
 		c.waitFor("balanced election", func() bool { return c.leaderNode(id) != nil })
 		c.killBroker(1)
-		n, err := Open(c.brokerConfig(1))
+		n, err := Open(context.Background(), c.brokerConfig(1))
 		require.NoError(t, err)
 		require.Empty(t, n.dir.Suspects())
 		require.NoError(t, n.Close())
@@ -212,7 +214,7 @@ func TestOpenDoesNotSkipPartitionOnReadError(t *testing.T) {
 		require.NoError(t, c.stopBroker(1))
 		for n := 1; n < 40; n++ {
 			c.brokers[1].disk.FailNth(logtest.Read|logtest.Open, n, syscall.EIO)
-			opened, err := Open(c.brokerConfig(1))
+			opened, err := Open(context.Background(), c.brokerConfig(1))
 			if err != nil {
 				require.ErrorIs(t, err, syscall.EIO)
 			} else {
@@ -242,7 +244,7 @@ func TestTopicsWithSameNameUseSeparateLogs(t *testing.T) {
 		require.Equal(t, partition.OK, resp.Code)
 		require.Zero(t, resp.First)
 		c.killBroker(1)
-		n, err := Open(c.brokerConfig(1))
+		n, err := Open(context.Background(), c.brokerConfig(1))
 		require.NoError(t, err)
 		require.Equal(t, log.Offset(5), mustFindReplicaOnDisk(n, old).Log.End())
 		require.Equal(t, log.Offset(1), mustFindReplicaOnDisk(n, id).Log.End())
@@ -282,7 +284,7 @@ func (c *testCluster) checkReadErrorsAtOpen(id partition.BrokerID, bad partition
 	disk, hit := c.brokers[id].disk, false
 	for n := 1; n < 200; n++ {
 		disk.FailNth(logtest.Read|logtest.Open, n, syscall.EIO)
-		opened, err := Open(c.brokerConfig(id))
+		opened, err := Open(context.Background(), c.brokerConfig(id))
 		disk.Revive()
 		if err != nil {
 			require.ErrorIs(c.t, err, syscall.EIO)
@@ -352,7 +354,7 @@ func TestOpenFailsOnSyncError(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, f.Close())
 			disk.FailNth(logtest.Sync|logtest.SyncDir, n, syscall.EIO)
-			opened, err := Open(c.brokerConfig(1))
+			opened, err := Open(context.Background(), c.brokerConfig(1))
 			disk.Fail(errKilled)
 			if err != nil {
 				refused++
@@ -456,12 +458,12 @@ func TestBitFlipInNonSegmentFileIsRejectedOrRepaired(t *testing.T) {
 						require.NoError(t, w.brokers[id].disk.FlipBit(name, at, uint(at+1)%8))
 					}
 					flipTwoBits()
-					n, err := Open(w.brokerConfig(id))
+					n, err := Open(context.Background(), w.brokerConfig(id))
 					if err != nil {
 						require.ErrorContains(t, err, filepath.Base(name))
 						refused[filepath.Base(name)] = true
 						flipTwoBits()
-						n, err = Open(w.brokerConfig(id))
+						n, err = Open(context.Background(), w.brokerConfig(id))
 						require.NoError(t, err)
 					} else {
 						passed[filepath.Base(name)] = true

@@ -171,7 +171,7 @@ func (s *activeFetch) processFetchPartition(ctx context.Context, now time.Time, 
 		s.opPending = true
 		return false
 	}
-	part.Copy, part.Role = &r.Copy, o.role
+	part.Replica, part.Role = &r.Replica, o.role
 	return true
 }
 

@@ -37,7 +37,7 @@ func newBenchCluster(b *testing.B, brokers, partitions int) (*testCluster, []par
 		c.brokers[id+1] = &testBroker{id: id + 1}
 		cfg := c.brokerConfig(id + 1)
 		cfg.FS = log.NewMemFS()
-		n, err := Open(cfg)
+		n, err := Open(context.Background(), cfg)
 		require.NoError(b, err)
 		c.runNode(id+1, n)
 		c.waitUnfenced(id + 1)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -243,7 +244,7 @@ func TestLateOlderFetchDoesNotReplaceNewerDelayedFetch(t *testing.T) {
 		_, id, n, follower := newManualFollowerCluster(t)
 		r := n.replica(id)
 		at := func(seq int64) *local.Delayed {
-			return &local.Delayed{Bell: new(requestWaker), Role: r.Role(), Parked: replica.Delayed{
+			return &local.Delayed{Waker: new(requestWaker), Role: r.Role(), Delayed: replica.Delayed{
 				Follower: follower, Number: replica.FetchNumber{Broker: 1, Sequence: seq}, High: 9, End: 9,
 			}}
 		}
@@ -413,7 +414,7 @@ func TestInMemoryFollowerSendsNoSeparateAckRequest(t *testing.T) {
 			c.brokers[id] = &testBroker{id: id}
 			cfg := c.brokerConfig(id)
 			cfg.FS = log.NewMemFS()
-			n, err := Open(cfg)
+			n, err := Open(context.Background(), cfg)
 			require.NoError(t, err)
 			c.runNode(id, n)
 			c.waitUnfenced(id)

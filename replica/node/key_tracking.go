@@ -97,7 +97,7 @@ func (r *Replica) produceAndTrackKeys(now time.Time, o *produceOp) partition.Cod
 		return claimFailed
 	}
 	knowsKeys := o.keys != nil || len(o.Batch) >= log.BatchOverhead && o.Batch.Control() // not if it was validated without the setting
-	code := r.Copy.Produce(now, &o.Producer)
+	code := r.Replica.Produce(now, &o.Producer)
 	if end := r.Log.End(); end > before && knowsKeys {
 		t.Add(o.keys, end)
 	}

@@ -95,7 +95,7 @@ func (l *LeaderLog) wait(ctx context.Context, end log.Offset, uncommitted bool) 
 		if high >= end && (uncommitted || l.replica.StableOffset() >= end) {
 			return nil
 		}
-		p := &local.Delayed{Bell: b, Role: s, Parked: replica.Delayed{High: max(end-1, high), Uncommitted: true}}
+		p := &local.Delayed{Waker: b, Role: s, Delayed: replica.Delayed{High: max(end-1, high), Uncommitted: true}}
 		l.replica.AddDelayedFetch(p)
 		select {
 		case <-b.wake:

@@ -122,7 +122,7 @@ func TestRoleCallbackReportsStartAndEndOfLeadership(t *testing.T) {
 			}
 			epochs = append(epochs, leader.Epoch())
 		}
-		n, err := Open(cfg)
+		n, err := Open(context.Background(), cfg)
 		require.NoError(t, err)
 		c.runNode(1, n)
 		c.waitUnfenced(1)

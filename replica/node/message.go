@@ -103,7 +103,7 @@ func (n *Node) logEnd(id partition.ID) (control.LogEnd, bool) {
 	t, _ := n.table.TopicByID(id.Topic)
 	var c *local.Replica
 	if r := n.replicas[id]; r != nil {
-		c = &r.Copy
+		c = &r.Replica
 	}
 	return roles.LogEnd(n.dir, c, id, t.Config.Durability)
 }

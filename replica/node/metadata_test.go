@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,7 +24,7 @@ func TestBrokerResumesFromMetadataSnapshot(t *testing.T) {
 			second := c.createTopic(partition.TopicConfig{Name: "second", Replicas: 2, MinISR: 1})
 			require.Equal(t, partition.OK, c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 
-			n, err := Open(c.brokerConfig(3))
+			n, err := Open(context.Background(), c.brokerConfig(3))
 			require.NoError(t, err)
 			c.quorum.mu.Lock()
 			if running {

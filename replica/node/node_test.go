@@ -21,19 +21,19 @@ func TestCloseSucceedsOnUnstartedFailedOrCanceledNode(t *testing.T) {
 		c.createTopic(partition.TopicConfig{Name: "rides"})
 		require.NoError(t, c.stopBroker(1))
 
-		n, err := Open(c.brokerConfig(1)) // never run
+		n, err := Open(context.Background(), c.brokerConfig(1)) // never run
 		require.NoError(t, err)
 		require.NoError(t, n.Close())
 		require.NoError(t, n.Close())
 
-		n, err = Open(c.brokerConfig(1)) // failed before Run
+		n, err = Open(context.Background(), c.brokerConfig(1)) // failed before Run
 		require.NoError(t, err)
 		n.Attach(testPeers{}, fakeVoter{c.quorum, 1})
 		n.Apply(1, []byte("no record at all"))
 		require.ErrorContains(t, n.Run(t.Context()), "broker 1: metadata entry 1: ")
 		require.NoError(t, n.Close())
 
-		n, err = Open(c.brokerConfig(1)) // canceled before Run
+		n, err = Open(context.Background(), c.brokerConfig(1)) // canceled before Run
 		require.NoError(t, err)
 		n.Attach(testPeers{}, fakeVoter{c.quorum, 1})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -87,21 +87,21 @@ func TestDirectoryIsLockedFromOpenToClose(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
 	populateDataDir(t, disk)
-	n, err := Open(c.brokerConfig(1))
+	n, err := Open(context.Background(), c.brokerConfig(1))
 	require.NoError(t, err)
 	before := disk.Mutations()
-	_, err = Open(c.brokerConfig(1))
+	_, err = Open(context.Background(), c.brokerConfig(1))
 	require.ErrorIs(t, err, log.ErrLocked)
 	require.Equal(t, before, disk.Mutations(), "the second Open changed nothing")
 	require.NoError(t, n.Close())
-	again, err := Open(c.brokerConfig(1))
+	again, err := Open(context.Background(), c.brokerConfig(1))
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
-	_, err = Open(c.brokerConfig(1))
+	_, err = Open(context.Background(), c.brokerConfig(1))
 	require.ErrorIs(t, err, log.ErrLocked, "a second Close must not release another node's lock")
 
 	again.Fail(errors.New("no more"))
-	_, err = Open(c.brokerConfig(1))
+	_, err = Open(context.Background(), c.brokerConfig(1))
 	require.ErrorIs(t, err, log.ErrLocked, "a failed node holds the lock until it is closed")
 	require.NoError(t, again.Close())
 	requireDataDirUnlocked(t, disk, "after a failure")
@@ -114,7 +114,7 @@ func TestCloseUnlocksAfterLastWrite(t *testing.T) {
 	cfg := c.brokerConfig(1)
 	watched := &lockCheckingDisk{Disk: disk}
 	cfg.FS = watched
-	n, err := Open(cfg)
+	n, err := Open(context.Background(), cfg)
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
 	require.False(t, watched.lockHeld)
@@ -172,7 +172,7 @@ func TestOpenUnlocksAfterRejectingDirectory(t *testing.T) {
 			c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
 			populateDataDir(t, disk)
 			require.NoError(t, tt.damage(disk))
-			_, err := Open(c.brokerConfig(1))
+			_, err := Open(context.Background(), c.brokerConfig(1))
 			require.ErrorContains(t, err, tt.want)
 			requireDataDirUnlocked(t, disk, tt.name)
 		})
@@ -192,7 +192,7 @@ func TestOpenUnlocksAfterDiskError(t *testing.T) {
 					populateDataDir(t, disk)
 				}
 				disk.FailNth(op, nth, bad)
-				n, err := Open(c.brokerConfig(1))
+				n, err := Open(context.Background(), c.brokerConfig(1))
 				disk.Revive() // clears the fault if it was not reached
 				if err == nil {
 					require.NoError(t, n.Close())

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -19,7 +20,7 @@ func BenchmarkProduce(b *testing.B) {
 				require.NoError(b, c.stopBroker(1))
 				cfg := c.brokerConfig(1)
 				cfg.FS, cfg.Incarnation[2] = log.NewMemFS(), 1 // avoids the overhead of the fault-injecting disk
-				alone, err := Open(cfg)
+				alone, err := Open(context.Background(), cfg)
 				require.NoError(b, err)
 				c.quorum = newFakeQuorum()
 				c.quorum.setLeader(1)

@@ -25,7 +25,7 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 	resp := partition.ReadResponse{Partitions: make([]partition.ReadAnswer, len(s.Parts))}
 	for i := range s.Parts {
 		if len(data[i]) > 0 {
-			n.workers.counters.addBytesRead(s.Parts[i].Copy.Topic.Name, len(data[i]))
+			n.workers.counters.addBytesRead(s.Parts[i].Replica.Topic.Name, len(data[i]))
 		}
 		a := s.Parts[i].Answer
 		epoch, leader := n.leaderOf(req.Partitions[i].ID)
@@ -43,8 +43,8 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 // the keys that compaction may have seen during the read of p. Compaction stays below both, but
 // before this leader epoch the high watermark may have been as high as the epoch's start.
 func addCompactionBounds(a *partition.ReadAnswer, p *local.Part, hasBatches bool) {
-	removed, view := p.Copy.Log.RemovedBelow(), p.Copy.View(p.Role)
-	if p.Copy.Role() != p.Role || view.High < p.Role.Begin {
+	removed, view := p.Replica.Log.RemovedBelow(), p.Replica.View(p.Role)
+	if p.Replica.Role() != p.Role || view.High < p.Role.Begin {
 		return
 	}
 	a.Removed, a.RemovedKnown = removed, true
@@ -62,7 +62,7 @@ func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition, unc
 		return
 	}
 	part.Served = replica.ServeRead(p, r.View(role), role.Begin)
-	part.Copy, part.Role, part.Uncommitted = &r.Copy, role, uncommitted
+	part.Replica, part.Role, part.Uncommitted = &r.Replica, role, uncommitted
 }
 
 // HandleInfo returns the offsets of a partition that this broker leads. It reports any damage to

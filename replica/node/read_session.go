@@ -117,7 +117,7 @@ func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.Session
 		data = append(data, s.Data[0])
 		noteServed(at)
 		if len(s.Data[0]) > 0 {
-			n.workers.counters.addBytesRead(at.Copy.Topic.Name, len(s.Data[0]))
+			n.workers.counters.addBytesRead(at.Replica.Topic.Name, len(s.Data[0]))
 		}
 		s.Budget -= len(s.Data[0])
 	}

@@ -96,7 +96,7 @@ func (k *consumerSession) takeReady() (next sessionRead, ok bool) {
 }
 
 func (r *sessionRead) isBurst() bool {
-	size, err := r.part.Copy.Log.SizeFrom(r.part.From)
+	size, err := r.part.Replica.Log.SizeFrom(r.part.From)
 	return err == nil && size >= minBurstBytes // the read reports the error
 }
 

@@ -36,12 +36,12 @@ func (k *consumerSession) movedEnds(served []local.Part) (ends []partition.Sessi
 }
 
 func isReadable(part *local.Part) bool {
-	return part.Answer.Code == partition.OK && part.Copy.Role() == part.Role
+	return part.Answer.Code == partition.OK && part.Replica.Role() == part.Role
 }
 
 // refreshOffsets updates the offsets in the result of part, and reports whether its end has moved.
 func refreshOffsets(part *local.Part) (moved bool) {
-	now := replica.ServeRead(&partition.ReadPartition{}, part.Copy.View(part.Role), part.Role.Begin)
+	now := replica.ServeRead(&partition.ReadPartition{}, part.Replica.View(part.Role), part.Role.Begin)
 	moved = now.Answer.HighWatermark != part.Answer.HighWatermark || now.Undecided != part.Undecided
 	part.Answer.HighWatermark = now.Answer.HighWatermark
 	part.Answer.Start = now.Answer.Start

@@ -1,9 +1,12 @@
 package node
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
@@ -12,7 +15,6 @@ import (
 	"github.com/samsalog/samsa/replica/internal/local"
 	"github.com/samsalog/samsa/replica/internal/roles"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 // A broker takes no role until it has applied its own registration, because its metadata may be
@@ -33,7 +35,7 @@ func TestBrokerTakesNoRoleBeforeApplyingRegistration(t *testing.T) {
 			}
 			return false
 		})
-		n, err := Open(c.brokerConfig(2))
+		n, err := Open(context.Background(), c.brokerConfig(2))
 		require.NoError(t, err)
 		c.quorum.addNode(2, n)
 		c.quorum.pauseDelivery(2)
@@ -123,7 +125,7 @@ func TestWipedSoleReplicaIsNotElected(t *testing.T) {
 		c.brokers[n.self].disk = logtest.NewDisk(log.NewMemFS())
 		cfg := c.brokerConfig(n.self)
 		cfg.Fresh = partition.UUID{0xEE}
-		again, err := Open(cfg)
+		again, err := Open(context.Background(), cfg)
 		require.NoError(t, err)
 		c.runNode(n.self, again)
 		for range 2 {
@@ -158,7 +160,7 @@ func TestRebuiltReplicaIsCompleteAfterCatchingUp(t *testing.T) {
 		c.brokers[wiped].disk = logtest.NewDisk(log.NewMemFS())
 		cfg := c.brokerConfig(wiped)
 		cfg.Fresh = partition.UUID{0xEE}
-		again, err := Open(cfg)
+		again, err := Open(context.Background(), cfg)
 		require.NoError(t, err)
 		c.runNode(wiped, again)
 		c.waitForISRSize(id, 3)

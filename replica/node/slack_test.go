@@ -1,21 +1,23 @@
 package node
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 func TestQuietBrokersWaitForBrokerThatAnnouncesSlack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		require.NoError(t, c.stopBroker(3))
-		busy, err := Open(c.brokerConfig(3))
+		busy, err := Open(context.Background(), c.brokerConfig(3))
 		require.NoError(t, err)
 		var slack atomic.Int64
 		busy.processSlack = func() time.Duration { return time.Duration(slack.Load()) }

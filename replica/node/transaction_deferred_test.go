@@ -175,7 +175,7 @@ func TestNewLeaderWaitsBrieflyForTheMarkersOfItsPredecessor(t *testing.T) {
 			})
 			began, marked := time.Now(), make(chan partition.Code)
 			time.AfterFunc(markerAfter, func() {
-				marked <- x.leader().WriteMarker(t.Context(), x.id, log.NoEpoch, log.Marker{ProducerID: 7, Serial: 1, Commit: true})
+				marked <- x.leader().WriteMarkers(t.Context(), markRequest(x.id, log.Marker{ProducerID: 7, Serial: 1, Commit: true}))
 			})
 			require.Equal(t, markerAfter < txn.MaxWait, x.info(partition.InfoRequest{}).Undecided == 0)
 			require.LessOrEqual(t, time.Since(began), min(markerAfter+10*time.Millisecond, txn.MaxWait))

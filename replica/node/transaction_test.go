@@ -110,7 +110,7 @@ func (x transactionTest) mustSend(b log.Batch) {
 // mark writes a marker, and lets the coordinator go on to the next serial.
 func (x transactionTest) mark(m log.Marker) {
 	x.t.Helper()
-	require.Equal(x.t, partition.OK, x.leader().WriteMarker(x.t.Context(), x.id, log.NoEpoch, m))
+	require.Equal(x.t, partition.OK, x.leader().WriteMarkers(x.t.Context(), markRequest(x.id, m)))
 	x.coordinator.set(func() { x.coordinator.join.Serial = max(x.coordinator.join.Serial, m.Serial+1) })
 }
 
@@ -207,7 +207,7 @@ func TestLeaderRefusesBatchWithoutValidJoin(t *testing.T) {
 		c.set(func() { c.delay = time.Second })
 		go func() {
 			time.Sleep(time.Millisecond)
-			x.leader().WriteMarker(t.Context(), x.id, log.NoEpoch, log.Marker{ProducerID: 7, Serial: 1})
+			x.leader().WriteMarkers(t.Context(), markRequest(x.id, log.Marker{ProducerID: 7, Serial: 1}))
 		}()
 		require.Equal(t, partition.TransactionCompleting, x.send(b).Code, "the abort has overtaken the response")
 		require.EqualValues(t, 1, x.info(partition.InfoRequest{}).End)
@@ -229,7 +229,7 @@ func TestLeaderRefusesMalformedTransactionalRequests(t *testing.T) {
 			require.Equal(t, partition.CorruptBatch, n.Produce(t.Context(), req, marker.Batch(1)).Code)
 		}
 		offsets := x.createTopic(partition.TopicConfig{Name: control.OffsetsTopic, Partitions: 1})
-		require.Equal(t, partition.InvalidTopic, n.WriteMarker(t.Context(), offsets, log.NoEpoch, marker))
+		require.Equal(t, partition.InvalidTopic, n.WriteMarkers(t.Context(), markRequest(offsets, marker)))
 
 		x.mustSend(b)
 		var plain log.Builder
@@ -247,7 +247,7 @@ func TestMarkerIsAcknowledgedOnlyOnceCommitted(t *testing.T) {
 		defer resumeFollower()
 		for range 2 { // the repetition appends nothing, but must wait too
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-			require.Equal(t, partition.TimedOut, n.WriteMarker(ctx, x.id, log.NoEpoch, commit))
+			require.Equal(t, partition.TimedOut, n.WriteMarkers(ctx, markRequest(x.id, commit)))
 			cancel()
 		}
 		require.Empty(t, x.readAll(false))
@@ -523,4 +523,8 @@ func TestTransactionIsOverdueAfterClockWasSetBack(t *testing.T) {
 		require.Empty(t, r.OverdueTransactions(time.Now()))
 		require.Len(t, r.OverdueTransactions(time.Now().Add(-24*time.Hour)), 1)
 	})
+}
+
+func markRequest(id partition.ID, m log.Marker) txn.MarkRequest {
+	return txn.MarkRequest{Participant: txn.Participant{Partition: id}, Epoch: log.NoEpoch, Marker: m}
 }

@@ -62,7 +62,7 @@ func withHolds(t *testing.T, partitions int, test func(*holdFixture)) {
 		f := &holdFixture{t: t, warnings: warnings}
 		require.NoError(t, c.stopBroker(1)) // the groups must be attached before the node runs
 		var err error
-		f.node, err = Open(c.brokerConfig(1))
+		f.node, err = Open(context.Background(), c.brokerConfig(1))
 		require.NoError(t, err)
 		f.node.AttachGroups(f.positions)
 		c.runNode(1, f.node)

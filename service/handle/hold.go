@@ -104,7 +104,7 @@ func (w *workers) holdForOutage(s *partitionState, it *window.Item, res attemptR
 	defer w.mu.Unlock()
 	now := time.Now()
 	evidence := w.outages.of(it.Route)
-	since := s.window.RouteOutageStart(it.Route, now, evidence.lastSuccessAt)
+	since := s.window.OutageStart(it.Route, now, evidence.lastSuccessAt)
 	if it.Held {
 		previousDelay = delay
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
 // newHoldingWorkers returns the workers of a member that has no peers, and a partition that it has
@@ -78,7 +79,7 @@ func TestHoldForOutageRepeatsLastAttemptUntilMaxOutage(t *testing.T) {
 		} {
 			backoff := func(int) time.Duration { return tc.backoff }
 			w, s := newHoldingWorkers(t, Config{MaxOutage: tc.maxOutage, Backoff: backoff})
-			s.window.OutageStart(time.Now().Add(-2*time.Hour), time.Time{})
+			s.window.OutageStart(diagnostics.AnyRoute, time.Now().Add(-2*time.Hour), time.Time{})
 			it := &window.Item{Attempt: tc.attempt, Record: samsa.Record{Time: time.Now().Add(-tc.waited)}}
 			res := w.holdIfNeeded(s, it, resultOf(errors.New("down")), true)
 			require.Equal(t, tc.delay != 0, res.postponed, name)

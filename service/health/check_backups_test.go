@@ -79,7 +79,7 @@ func TestCheckReportsUnfinishedRestoreAndNothingElse(t *testing.T) {
 			_, err = router.Load(ctx, partition.LoadRequest{ID: id, Mark: "m", End: gaptest.Size}, batch.Build())
 			require.NoError(t, err)
 			if !cfg.Compact {
-				require.NoError(t, router.CommitRestored(ctx, "mail", "m", []offsets.PartitionCommit{{ID: id}}))
+				require.NoError(t, router.RestoreGroup(ctx, "mail", "m", 0, []offsets.PartitionCommit{{ID: id}}))
 			}
 		}
 		time.Sleep(2 * stallAfter)

@@ -16,9 +16,9 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/transactor/txtest"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/otel"
 )
@@ -189,7 +189,7 @@ func TestMetricsReportClientStatsLagAndClusterHealth(t *testing.T) {
 	recs, err := consumer.Poll(t.Context(), 2)
 	require.NoError(t, err)
 	require.NoError(t, consumer.Commit(t.Context(), recs...))
-	require.NoError(t, cluster.Of(client).Router.ReportBackup(t.Context(), protocol.BackupReport{Archive: "a", Complete: true, Age: time.Hour}))
+	require.NoError(t, unexported.Router(client).ReportBackup(t.Context(), protocol.BackupReport{Archive: "a", Complete: true, Age: time.Hour}))
 
 	got := collectMetrics(t)
 	require.GreaterOrEqual(t, got["samsa.backup.age archive=a"], int64(3600))

@@ -9,7 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 var _ message.Publisher = (*Publisher)(nil)
@@ -71,7 +71,7 @@ func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 			continue
 		}
 		results.Add(1)
-		cluster.SendBounded(messages[i].Context(), p.producer, &rec, func(err error) {
+		unexported.SendBounded(messages[i].Context(), p.producer, &rec, func(err error) {
 			errs[i] = err
 			if errors.Is(err, samsa.ErrUnknownTopic) && messages[i].Context().Err() == nil {
 				unknownTopicErr.Store(&errs[i])

@@ -14,7 +14,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 var (
@@ -84,7 +84,7 @@ func NewSubscriber(client *samsa.Client, cfg SubscriberConfig) (*Subscriber, err
 	cfg.ResendDelay = cmp.Or(cfg.ResendDelay, 100*time.Millisecond)
 	cfg.Grace = cmp.Or(cfg.Grace, 10*time.Second)
 	if cfg.Logger == nil && client != nil {
-		cfg.Logger = cluster.Of(client).Router.Logger
+		cfg.Logger = unexported.Router(client).Logger
 	}
 	s := &Subscriber{client: client, cfg: cfg, instanceIDsInUse: make(map[string]bool)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -15,16 +15,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/samsatest"
-	"github.com/samsalog/samsa/transport/kafka"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/transport/kafka"
 )
 
 const (
@@ -128,7 +129,7 @@ func (b memoryLimitedBroker) produceOverKafkaProtocol(t *testing.T, want error, 
 }
 
 func (b memoryLimitedBroker) produceOverSamsaProtocol(t *testing.T, want partition.Code, batch log.Batch) {
-	router := cluster.Of(b.samsaClient).Router
+	router := unexported.Router(b.samsaClient)
 	topic, _ := router.View.Topic("wide")
 	runConcurrently(topicPartitionCount, func(i int) {
 		resp, err := router.Produce(t.Context(), partition.ProduceRequest{ID: partition.ID{Topic: topic.ID, Partition: partition.PartitionID(i)}}, batch)

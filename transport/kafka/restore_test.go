@@ -4,17 +4,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport/kafka/kafkatest"
-	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func TestGroupStartedDuringRestoreStartsAtRestoredCommit(t *testing.T) {
@@ -24,7 +25,7 @@ func TestGroupStartedDuringRestoreStartsAtRestoredCommit(t *testing.T) {
 			c, ctx := kafkatest.Start(t, 1), contextWithTimeout(t, time.Minute)
 			require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "live"}))
 			c.Seed(t, "live", samsatest.Record{})
-			router := cluster.Of(c.Client()).Router
+			router := unexported.Router(c.Client())
 			topic, err := router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "restored"}, Mark: "m"})
 			require.NoError(t, err)
 			id := partition.ID{Topic: topic}
@@ -54,7 +55,7 @@ func TestGroupStartedDuringRestoreStartsAtRestoredCommit(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, kerr.CoordinatorLoadInProgress.Code, resp.Groups[0].ErrorCode)
 
-			require.NoError(t, router.CommitRestored(ctx, "g", "m", []offsets.PartitionCommit{{ID: id, Offset: 3}}))
+			require.NoError(t, router.RestoreGroup(ctx, "g", "m", 0, []offsets.PartitionCommit{{ID: id, Offset: 3}}))
 			require.NoError(t, router.FinishRestore(ctx, "m"))
 			require.EqualValues(t, 3, next("restored"))
 		})

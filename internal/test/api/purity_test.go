@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"io/fs"
 	"path"
 	"slices"
@@ -121,25 +120,6 @@ func callsAtImportTime(d ast.Decl) bool {
 		}
 		_, isCall := v.Values[0].(*ast.CallExpr)
 		return isCall
-	})
-}
-
-// The functions with untyped arguments remain for nested modules. The root module uses package unexported.
-func TestRootModuleReachesTheClientThroughTypedFunctions(t *testing.T) {
-	forEachSourceFile(t, func(file, _ string, f *ast.File) {
-		for dir := path.Dir(file); dir != "."; dir = path.Dir(dir) {
-			if _, err := fs.Stat(repository, path.Join(dir, "go.mod")); err == nil {
-				return
-			}
-		}
-		ast.Inspect(f, func(n ast.Node) bool {
-			if sel, ok := n.(*ast.SelectorExpr); ok {
-				if name := types.ExprString(sel); name == "cluster.Of" || name == "cluster.ValidateRecord" {
-					t.Errorf("%s uses %s", file, name)
-				}
-			}
-			return true
-		})
 	})
 }
 

@@ -121,7 +121,7 @@ func TestNothingIsRemovedDuringARestore(t *testing.T) {
 		router := unexported.Router(s.Client)
 		id, err := router.RestoreTopic(t.Context(), partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "restored"}, Mark: "m"})
 		require.NoError(t, err)
-		require.NoError(t, router.CommitRestored(t.Context(), "audit", "m", []offsets.PartitionCommit{{ID: partition.ID{Topic: id}}}))
+		require.NoError(t, router.RestoreGroup(t.Context(), "audit", "m", 0, []offsets.PartitionCommit{{ID: partition.ID{Topic: id}}}))
 		time.Sleep(3 * time.Hour)
 		require.Subset(t, unexported.KnownTopics(s.Client), []string{"mail.again", "mail.dead", waitTopic})
 		require.NoError(t, router.FinishRestore(t.Context(), "m"))

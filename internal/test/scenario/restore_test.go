@@ -71,7 +71,7 @@ func (r restoringTopic) load(req partition.LoadRequest, firsts ...samsa.Offset) 
 }
 
 func (r restoringTopic) commit(group string, offset samsa.Offset) error {
-	return r.router.CommitRestored(r.ctx, group, testMark, []offsets.PartitionCommit{{ID: r.id, Offset: offset}})
+	return r.router.RestoreGroup(r.ctx, group, testMark, 0, []offsets.PartitionCommit{{ID: r.id, Offset: offset}})
 }
 
 func (r restoringTopic) finish() {
@@ -405,7 +405,7 @@ func TestCommitRestoredSplitsLargeStateAndReplacesEpochs(t *testing.T) {
 		for p := range partition.PartitionID(150) {
 			commits = append(commits, offsets.PartitionCommit{ID: partition.ID{Topic: r.id.Topic, Partition: p}, Offset: 9, Epoch: 7, Metadata: metadata})
 		}
-		require.NoError(t, r.router.CommitRestored(ctx, "g", testMark, commits))
+		require.NoError(t, r.router.RestoreGroup(ctx, "g", testMark, 0, commits))
 		info, err := r.router.DescribeGroup(ctx, "g")
 		require.NoError(t, err)
 		require.Len(t, info.Commits, len(commits))

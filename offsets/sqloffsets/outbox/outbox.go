@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/warnlog"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
 	"github.com/samsalog/samsa/partition"
 )
@@ -120,14 +121,14 @@ func defaultLogger(client *samsa.Client) *slog.Logger {
 	if client == nil {
 		return slog.Default()
 	}
-	logger := cluster.Of(client).Router.Logger
+	logger := unexported.Router(client).Logger
 	if warnlog.Is(logger) || logger.Handler() == slog.DiscardHandler {
 		return slog.Default()
 	}
 	return logger
 }
 
-func (o *Outbox) router() *cluster.Router { return cluster.Of(o.cfg.Client).Router }
+func (o *Outbox) router() *cluster.Router { return unexported.Router(o.cfg.Client) }
 
 // Add inserts records into the outbox as part of tx, which must belong to the outbox's database. They
 // are published after tx has committed. A record with a zero Time gets the time of its publication.
@@ -189,7 +190,7 @@ func (o *Outbox) validate(ctx context.Context, rec *samsa.Record) error {
 	}
 	_, err := o.router().Find(ctx, rec.Topic) // a producer would wait for the topic
 	if err == nil {
-		err = cluster.ValidateRecord(ctx, o.producer, rec)
+		err = unexported.ValidateRecord(ctx, o.producer, rec)
 	}
 	if isRecordError(err) || matchesAny(err, topicErrors) {
 		return err

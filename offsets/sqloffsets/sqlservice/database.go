@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/queues"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
 	"github.com/samsalog/samsa/service"
@@ -41,7 +42,7 @@ func databaseOf(app *service.App, db *sql.DB) *database {
 	return d.(*database)
 }
 
-func routerOf(client *samsa.Client) *cluster.Router { return cluster.Of(client).Router }
+func routerOf(client *samsa.Client) *cluster.Router { return unexported.Router(client) }
 
 // watchOutboxes reports the rows of outboxes that a deploy has removed, until ctx ends. All calls
 // but the first return at once.

@@ -122,7 +122,7 @@ func (c *Replica) ValidateBatch(ctx context.Context, b log.Batch, built int, now
 	if maxBytes := c.MaxBatchBytes(); built > 0 && !needsKeys {
 		code = replica.CheckBuilt(b, built, maxBytes)
 	} else {
-		code = replica.CheckBatchWithRecordValidator(b, maxBytes, func(one log.Batch, inflated int) error {
+		code = replica.CheckBatch(b, maxBytes, func(one log.Batch, inflated int) error {
 			b, keyed, err = c.Log.Validate(ctx, one, inflated)
 			return err
 		})

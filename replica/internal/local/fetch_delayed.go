@@ -11,11 +11,10 @@ import (
 // A Delayed is the entry of a delayed request in one replica's wait list. A request may wait on
 // many replicas, and all its entries share one [Waker].
 type Delayed struct {
-	// This embeds replica.Delayed through its deprecated alias, because the field name is released.
-	replica.Parked // embedded by its old name, which is a released field name
+	replica.Delayed
 
 	Role                  *Role             // the replica's role when the request arrived
-	Bell                  Waker             // wakes the request
+	Waker                 Waker             // wakes the request
 	fetchSessionPartition *sessionPartition // nil unless the entry belongs to a [SessionState]
 }
 
@@ -36,7 +35,7 @@ type lockedWaitList struct {
 // wakeIfReady wakes the request if it is ready, and reports whether it is.
 func (c *Replica) wakeIfReady(p *Delayed) bool { return c.notifyIfReady(p, wakeRequest) }
 
-func wakeRequest(p *Delayed) { p.Bell.Ring(p) }
+func wakeRequest(p *Delayed) { p.Waker.Ring(p) }
 
 func (c *Replica) notifyIfReady(p *Delayed, onReady func(*Delayed)) bool {
 	switch p.Readiness(c.View(p.Role)) {
@@ -51,10 +50,10 @@ func (c *Replica) notifyIfReady(p *Delayed, onReady func(*Delayed)) bool {
 }
 
 func (p *Delayed) notifySoon() {
-	if session, ok := p.Bell.(*SessionState); ok {
+	if session, ok := p.Waker.(*SessionState); ok {
 		session.deferEntry(p)
 	} else {
-		p.Bell.Soon()
+		p.Waker.Soon()
 	}
 }
 
@@ -72,7 +71,7 @@ func (c *Replica) AddDelayedFetch(p *Delayed) {
 
 func (p *Delayed) notifySuperseded() {
 	if p != nil {
-		p.Bell.Left(p)
+		p.Waker.Left(p)
 	}
 }
 

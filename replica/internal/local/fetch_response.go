@@ -24,7 +24,7 @@ type Request struct {
 // A Part is one partition of a request.
 type Part struct {
 	replica.Served
-	Copy             *Replica // nil if the broker has no replica of the partition
+	Replica          *Replica // nil if the broker has no replica of the partition
 	Role             *Role    // the replica's role when the request was accepted
 	activeWaitEntry  *Delayed
 	waitEntryStorage Delayed          // storage for activeWaitEntry, which saves an allocation
@@ -82,8 +82,8 @@ func (q *Request) Gather(refresh bool) bool {
 	for i := range q.Parts {
 		p := &q.Parts[i]
 		q.Data[i] = nil
-		if refresh && p.Copy != nil {
-			q.Refresh(&p.Served, p.Copy.View(p.Role))
+		if refresh && p.Replica != nil {
+			q.Refresh(&p.Served, p.Replica.View(p.Role))
 		}
 		upTo, limit, ok := q.Next(&p.Served)
 		if !ok {
@@ -92,16 +92,16 @@ func (q *Request) Gather(refresh bool) bool {
 		b, stored, err := q.read(p, upTo, limit)
 		if err != nil {
 			q.Fail(&p.Served, p.readErrorCode(err))
-		} else if q.Take(&p.Served, stored, p.stillLeader(), p.Copy.Log.RemovedBelow()) {
+		} else if q.Take(&p.Served, stored, p.stillLeader(), p.Replica.Log.RemovedBelow()) {
 			q.Data[i] = b
 			hasBacklog = hasBacklog || p.gathered != nil && len(p.gathered.batches) > 0 && p.gathered.next < upTo
 		}
 		switch {
 		case q.Follower == partition.NoBroker:
 		case p.Answer.Code == partition.OK:
-			p.Copy.addStorageTimesToResponse(&p.Answer, p.From, b)
+			p.Replica.addStorageTimesToResponse(&p.Answer, p.From, b)
 		default: // the follower may reset its log to Start, which must then be a batch boundary
-			p.Answer.Start = min(p.Copy.Log.Start(), p.Answer.HighWatermark)
+			p.Answer.Start = min(p.Replica.Log.Start(), p.Answer.HighWatermark)
 		}
 	}
 	return hasBacklog || q.Enough()
@@ -133,7 +133,7 @@ func (q *Request) logReader(p *Part) logReader {
 		return log.MeteredReader.ReadBacklog
 	case q.Follower != partition.NoBroker && p.Max > catchup.UsualPartitionBytes:
 		return readWithinSegment
-	case q.Follower != partition.NoBroker && p.Copy.KeyPlacement() != nil: // small batches stand in for large ones
+	case q.Follower != partition.NoBroker && p.Replica.KeyPlacement() != nil: // small batches stand in for large ones
 		return log.MeteredReader.ReadBacklog
 	}
 	return log.MeteredReader.Read
@@ -177,20 +177,20 @@ func (q *Request) accumulates() bool { return q.Follower == partition.NoBroker &
 
 func (q *Request) readFrom(p *Part, from, upTo log.Offset, limit int) (batches []byte, stored int, err error) {
 	if q.HidesAborted(&p.Served) {
-		return p.Copy.readVisible(q.logReader(p), q.Meter, from, upTo, limit)
+		return p.Replica.readVisible(q.logReader(p), q.Meter, from, upTo, limit)
 	}
-	batches, err = q.logReader(p)(log.MeteredReader{Log: p.Copy.Log, Meter: q.Meter}, from, upTo, limit)
+	batches, err = q.logReader(p)(log.MeteredReader{Log: p.Replica.Log, Meter: q.Meter}, from, upTo, limit)
 	return batches, len(batches), err
 }
 
 // stillLeader reports whether the replica still has the role in which it accepted the request.
-func (p *Part) stillLeader() bool { return p.Copy.Role() == p.Role }
+func (p *Part) stillLeader() bool { return p.Replica.Role() == p.Role }
 
 func (p *Part) readErrorCode(err error) partition.Code {
 	if !p.stillLeader() {
 		return partition.NotLeader
 	}
-	return p.Copy.ReadFault(p.From, err)
+	return p.Replica.ReadFault(p.From, err)
 }
 
 // ReadFault reports a failed read to the host and returns the code for the requester. If the log is
@@ -220,9 +220,9 @@ func (q *Request) StartWaiting(w Waker) {
 			continue
 		}
 		p.stopWaiting()
-		p.waitEntryStorage = Delayed{Bell: w, Role: p.Role, Parked: seen}
+		p.waitEntryStorage = Delayed{Waker: w, Role: p.Role, Delayed: seen}
 		p.activeWaitEntry = &p.waitEntryStorage
-		p.Copy.AddDelayedFetch(p.activeWaitEntry)
+		p.Replica.AddDelayedFetch(p.activeWaitEntry)
 	}
 }
 
@@ -235,7 +235,7 @@ func (q *Request) StopWaiting() {
 
 func (p *Part) stopWaiting() {
 	if p.activeWaitEntry != nil {
-		p.Copy.RemoveDelayedFetch(p.activeWaitEntry)
+		p.Replica.RemoveDelayedFetch(p.activeWaitEntry)
 		p.activeWaitEntry = nil
 	}
 }

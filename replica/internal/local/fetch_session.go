@@ -101,10 +101,10 @@ func (s *SessionState) watch(n replica.FetchNumber, part *Part, req replica.Fetc
 		sessionPartition
 	}
 	e := &m.Delayed
-	m.sessionPartition = sessionPartition{replica: part.Copy, request: req}
+	m.sessionPartition = sessionPartition{replica: part.Replica, request: req}
 	m.Delayed = Delayed{
-		Bell: s, Role: part.Role, fetchSessionPartition: &m.sessionPartition,
-		Parked: replica.Delayed{
+		Waker: s, Role: part.Role, fetchSessionPartition: &m.sessionPartition,
+		Delayed: replica.Delayed{
 			Follower: s.follower, Number: n, High: req.HighWatermark, End: req.Fetch, Cold: !deferHighWatermark, Start: req.Start,
 			Uncommitted: part.Uncommitted,
 		},
@@ -112,9 +112,9 @@ func (s *SessionState) watch(n replica.FetchNumber, part *Part, req replica.Fetc
 	if !s.addEntry(e) {
 		return
 	}
-	part.Copy.AddDelayedFetch(e)
+	part.Replica.AddDelayedFetch(e)
 	if s.Dropped() {
-		part.Copy.RemoveDelayedFetch(e) // the session was dropped before the entry reached the wait list
+		part.Replica.RemoveDelayedFetch(e) // the session was dropped before the entry reached the wait list
 	}
 }
 
@@ -180,7 +180,7 @@ func (s *SessionState) Take() []Part {
 // serving.
 func (p *Delayed) removeFromWaitList() Part {
 	p.fetchSessionPartition.replica.RemoveDelayedFetch(p)
-	return Part{Copy: p.fetchSessionPartition.replica, Role: p.Role, Served: replica.ResumeIncrementalFetch(&p.fetchSessionPartition.request, &p.Parked)}
+	return Part{Replica: p.fetchSessionPartition.replica, Role: p.Role, Served: replica.ResumeIncrementalFetch(&p.fetchSessionPartition.request, &p.Delayed)}
 }
 
 // TakeFirst removes and returns the partition that has been ready the longest, along with the

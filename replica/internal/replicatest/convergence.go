@@ -391,7 +391,7 @@ func (w *World) stopAllBrokers() {
 				// A request with a scheduled wake-up is fine, although that event will never run.
 				// Only a request that nothing would wake is a violation.
 				for _, e := range c.Waiting() {
-					if s, ok := e.Bell.(*pendingFetch); ok && !s.wakeScheduled {
+					if s, ok := e.Waker.(*pendingFetch); ok && !s.wakeScheduled {
 						w.reportViolation("I34", "broker %d leaves a request parked", b.id)
 					}
 				}

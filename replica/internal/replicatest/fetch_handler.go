@@ -84,7 +84,7 @@ func (p *brokerProcess) handleFetchPartition(req replica.FetchRequest, part repl
 	p.w.checker.markReplicaChanged(c)
 	high := c.HighWatermark()
 	role, v := c.HandleFetch(c.now(), req.From, req.Number(), &part, &s.Served)
-	s.Copy, s.Role = &c.Replica, role
+	s.Replica, s.Role = &c.Replica, role
 	if v == nil {
 		return s
 	}

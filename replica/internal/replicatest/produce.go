@@ -87,7 +87,7 @@ func (p *brokerProcess) read(req partition.ReadPartition, respond func(partition
 			return
 		}
 		s := p.newPendingFetch(fetchMaxWait, replica.Serving{Budget: maxPartitionFetchBytes})
-		s.Parts = []local.Part{{Served: replica.ServeRead(&req, c.View(r), r.Begin), Copy: &c.Replica, Role: r}}
+		s.Parts = []local.Part{{Served: replica.ServeRead(&req, c.View(r), r.Begin), Replica: &c.Replica, Role: r}}
 		s.respond = func() {
 			a := s.Parts[0].Answer
 			respond(partition.ReadAnswer{Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: r.Epoch, Undecided: s.Parts[0].Undecided}, s.Data[0])

@@ -33,14 +33,9 @@ func (w *Window) clearOutageStart(route diagnostics.RouteID) {
 	s.Routes = slices.DeleteFunc(s.Routes, func(o handlercommit.RouteOutage) bool { return o.Route == uint32(route) })
 }
 
-// OutageStart is [Window.RouteOutageStart] for a handler without routes.
-func (w *Window) OutageStart(now, lastSuccess time.Time) time.Time {
-	return w.RouteOutageStart(diagnostics.AnyRoute, now, lastSuccess)
-}
-
-// RouteOutageStart records a failed attempt in a route, and returns the time of the partition's
+// OutageStart records a failed attempt in a route, and returns the time of the partition's
 // first one since the route's last success, which is zero if this owner has seen none.
-func (w *Window) RouteOutageStart(route diagnostics.RouteID, now, lastSuccess time.Time) time.Time {
+func (w *Window) OutageStart(route diagnostics.RouteID, now, lastSuccess time.Time) time.Time {
 	start := w.outageStartField(route)
 	if lastSuccess.After(time.Unix(*start, 0)) {
 		*start = 0

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
 var waitEpoch = time.Unix(1_800_000_000, 0)
@@ -25,7 +26,7 @@ func windowWithRunning(n int) (w *Window, items []*Item) {
 func TestWaitStartsSurviveATakeover(t *testing.T) {
 	w, _ := windowWithRunning(1)
 	plain := w.Position(waitEpoch).Metadata
-	w.OutageStart(waitEpoch.Add(-time.Minute), time.Time{})
+	w.OutageStart(diagnostics.AnyRoute, waitEpoch.Add(-time.Minute), time.Time{})
 	w.MismatchStart(waitEpoch.Add(-time.Millisecond))
 	pos := w.Position(waitEpoch)
 
@@ -33,7 +34,7 @@ func TestWaitStartsSurviveATakeover(t *testing.T) {
 	require.False(t, w.InheritsMismatch())
 	require.True(t, next.InheritsMismatch())
 	next = New(next.Position(later), 10)
-	require.Equal(t, waitEpoch.Add(-time.Minute), next.OutageStart(later, time.Time{}))
+	require.Equal(t, waitEpoch.Add(-time.Minute), next.OutageStart(diagnostics.AnyRoute, later, time.Time{}))
 	require.Equal(t, waitEpoch, next.MismatchStart(later))
 
 	// Earlier releases pass the text after the prefix to the base64 decoder.
@@ -47,12 +48,12 @@ func TestWaitStartsSurviveATakeover(t *testing.T) {
 func TestOutageStartIsResetBySuccess(t *testing.T) {
 	w, items := windowWithRunning(2)
 	minute := func(n time.Duration) time.Time { return waitEpoch.Add(n * time.Minute) }
-	w.OutageStart(minute(1), minute(0))
-	require.Equal(t, minute(1), w.OutageStart(minute(2), minute(0)))
-	require.Equal(t, minute(4), w.OutageStart(minute(4), minute(3)), "in another partition")
+	w.OutageStart(diagnostics.AnyRoute, minute(1), minute(0))
+	require.Equal(t, minute(1), w.OutageStart(diagnostics.AnyRoute, minute(2), minute(0)))
+	require.Equal(t, minute(4), w.OutageStart(diagnostics.AnyRoute, minute(4), minute(3)), "in another partition")
 	w.Handled(minute(5), items[0])
-	require.Equal(t, minute(6), w.OutageStart(minute(6), time.Time{}))
-	require.Equal(t, minute(2), w.OutageStart(minute(2), time.Time{}), "the clock was set back")
+	require.Equal(t, minute(6), w.OutageStart(diagnostics.AnyRoute, minute(6), time.Time{}))
+	require.Equal(t, minute(2), w.OutageStart(diagnostics.AnyRoute, minute(2), time.Time{}), "the clock was set back")
 }
 
 func TestMismatchStartEndsWithTheWait(t *testing.T) {
@@ -75,16 +76,16 @@ func TestMismatchStartEndsWithTheWait(t *testing.T) {
 
 func TestOutageStartOfARouteEndsOnlyWithItsOwnSuccess(t *testing.T) {
 	w, items := windowWithRunning(2)
-	w.RouteOutageStart(1, waitEpoch, time.Time{})
-	w.RouteOutageStart(2, waitEpoch, time.Time{})
+	w.OutageStart(1, waitEpoch, time.Time{})
+	w.OutageStart(2, waitEpoch, time.Time{})
 	items[0].Route = 2
 	w.Handled(waitEpoch, items[0])
 
 	next := New(w.Position(waitEpoch), 10)
 	later := waitEpoch.Add(time.Hour)
-	require.Equal(t, waitEpoch, next.RouteOutageStart(1, later, time.Time{}))
-	require.Equal(t, later, next.RouteOutageStart(2, later, time.Time{}))
-	require.Equal(t, later, next.OutageStart(later, time.Time{}))
+	require.Equal(t, waitEpoch, next.OutageStart(1, later, time.Time{}))
+	require.Equal(t, later, next.OutageStart(2, later, time.Time{}))
+	require.Equal(t, later, next.OutageStart(diagnostics.AnyRoute, later, time.Time{}))
 }
 
 func TestWaitStartIsKeptIfClockBeginsAtUnixEpoch(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 )
 
@@ -69,7 +70,7 @@ func CopyWithExternalOffsets(
 	ctx context.Context, from, to *samsa.Client, topic string, external map[string]samsa.ExternalOffsets, groups ...string,
 ) error {
 	m := &migration{
-		from: cluster.Of(from).Router, to: cluster.Of(to).Router, target: to,
+		from: unexported.Router(from), to: unexported.Router(to), target: to,
 		topic: topic, named: slices.Concat(groups, slices.Sorted(maps.Keys(external))), external: external,
 	}
 	if err := m.run(ctx); err != nil {

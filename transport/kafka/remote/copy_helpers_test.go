@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/unexported"
-	"github.com/samsalog/samsa/service/handle"
-	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/transport"
 )
 
 // A copyTarget is a cluster that tests copy to.
@@ -85,7 +85,7 @@ func positionAt(topic string, p samsa.PartitionID, offset samsa.Offset) samsa.Po
 }
 
 func storedKey(t *testing.T, client *samsa.Client, topic string, p samsa.PartitionID) samsa.StoredPartition {
-	found, err := cluster.Of(client).Router.Find(t.Context(), topic)
+	found, err := unexported.Router(client).Find(t.Context(), topic)
 	require.NoError(t, err)
 	return samsa.StoredPartition{Topic: topic, TopicID: found.ID.String(), Partition: p}
 }

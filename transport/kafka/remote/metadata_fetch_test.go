@@ -26,10 +26,10 @@ func TestTopicSurvivesResponsesOfLaggingBrokers(t *testing.T) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "new", Compact: true}))
 		requireTopic := func() {
 			require.Contains(t, unexported.KnownTopics(client), "new") // refreshes the metadata
-			topic, _ := cluster.Of(client).Router.View.Topic("new")
+			topic, _ := unexported.Router(client).View.Topic("new")
 			require.True(t, topic.Config.Compact)
 		}
-		topic, _ := cluster.Of(client).Router.View.Topic("new")
+		topic, _ := unexported.Router(client).View.Topic("new")
 		require.True(t, topic.Config.Compact)
 		for _, key := range []kmsg.Key{kmsg.Metadata, kmsg.DescribeConfigs} {
 			lag := kafka.Fault(kfake.Fault{Keys: []kmsg.Key{key}, Nodes: []int32{0, 1}, Err: kerr.UnknownTopicOrPartition, Count: -1})
@@ -105,7 +105,7 @@ func TestReplaceTopicConfigLowersAndResetsSettings(t *testing.T) {
 // testReplaceTopicConfig sends the request with which a Kafka listener changes a topic.
 func testReplaceTopicConfig(ctx context.Context, t *testing.T, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "replaced", Compact: true, MaxBatchBytes: 2 << 20, LogAppendTime: true}))
-	router := cluster.Of(client).Router
+	router := unexported.Router(client)
 	topic, _ := router.View.Topic("replaced")
 	want := topic.Config
 	want.Compact, want.MaxBatchBytes, want.LogAppendTime = false, 1000, false

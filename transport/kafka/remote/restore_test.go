@@ -4,24 +4,25 @@ import (
 	"context"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
 )
 
 func TestRestoreIntoKafkaIsUnsupported(t *testing.T) {
 	inVirtualTime(t, 1, func(ctx context.Context, t *testing.T, kafka *virtualKafka) {
 		client := kafka.dial()
-		router := cluster.Of(client).Router
+		router := unexported.Router(client)
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
 		id, err := router.ResolvePartition(ctx, "a", 0)
 		require.NoError(t, err)
 		for _, err := range []error{
 			errorOf(router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "b"}, Mark: "m"})),
 			errorOf(router.Load(ctx, partition.LoadRequest{ID: id, End: 9}, nil)),
-			router.CommitRestored(ctx, "g", "m", []offsets.PartitionCommit{{ID: id}}),
+			router.RestoreGroup(ctx, "g", "m", 0, []offsets.PartitionCommit{{ID: id}}),
 			router.FinishRestore(ctx, "m"),
 		} {
 			require.ErrorIs(t, err, samsa.ErrUnsupported)

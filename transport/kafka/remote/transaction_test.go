@@ -11,17 +11,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group/txn"
-	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/test/realkafka"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // transactionCases must pass both on kfake and on a real Kafka. The first one gets producer ID 0 there.
@@ -242,7 +243,7 @@ func (x *transactionTest) testReaders() {
 		require.Equal(x, []samsa.Offset{4, 5}, []samsa.Offset{info.Stable, info.HighWatermark})
 		require.EqualValues(x, 2, x.lag())
 
-		router := cluster.Of(x.client).Router
+		router := unexported.Router(x.client)
 		id, err := router.ResolvePartition(x.ctx, x.name, 0)
 		require.NoError(x, err)
 		raw, err := router.Info(x.ctx, info.Leader, partition.InfoRequest{ID: id, Transactions: true})
@@ -444,7 +445,7 @@ func (x *transactionTest) testStaleMember() {
 	require.ErrorIs(x, x.write(t, "evicted"), samsa.ErrAborted)
 	x.requireValues()
 
-	resp, err := cluster.Of(client).Router.CommitInTransaction(x.ctx, txn.CommitRequest{Name: x.name, Group: "empty", MemberEpoch: offsets.NoMember})
+	resp, err := unexported.Router(client).CommitInTransaction(x.ctx, txn.CommitRequest{Name: x.name, Group: "empty", MemberEpoch: offsets.NoMember})
 	require.NoError(x, err)
 	require.Equal(x, partition.UnknownMember, resp.Code)
 }
