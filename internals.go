@@ -15,8 +15,8 @@ var _ = cluster.RegisterRoot(cluster.RootFuncs{
 	Table: func(t any) cluster.TableInternals {
 		return t.(interface{ internals() cluster.TableInternals }).internals()
 	},
-	NewConsumer: func(c, cfg any, memberSuffix string, bufferBytes int) (any, error) {
-		return c.(*Client).newConsumer(cfg.(ConsumerConfig), memberSuffix, bufferBytes)
+	NewConsumer: func(c, cfg any, internals cluster.ConsumerInternals) (any, error) {
+		return c.(*Client).newConsumer(cfg.(ConsumerConfig), internals)
 	},
 	MaxTransactionBytes: func(t any) int { return t.(*Transactor).inner.MaxBytes() },
 	NewMemberTransactor: func(c, cfg any) (any, error) {

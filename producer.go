@@ -92,7 +92,7 @@ type Producer struct {
 // NewProducer returns a new producer. Close it when you no longer need it.
 func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
 	router := c.router.ForProducer()
-	p, err := c.newInnerProducer(cfg, router)
+	p, err := c.newInnerProducer(cfg, router, router)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
 	return out, nil
 }
 
-func (c *Client) newInnerProducer(cfg ProducerConfig, to produce.Cluster) (*produce.Producer, error) {
+func (c *Client) newInnerProducer(cfg ProducerConfig, to produce.Cluster, dispatch produce.DispatchCluster) (*produce.Producer, error) {
 	var problems []error
 	if err := cfg.Compression.Check(); err != nil {
 		problems = append(problems, fmt.Errorf("Compression: %w: %w", ErrUnsupported, err))
@@ -118,6 +118,7 @@ func (c *Client) newInnerProducer(cfg ProducerConfig, to produce.Cluster) (*prod
 		Acks: cfg.Acks, Linger: cfg.Linger, BatchBytes: cfg.BatchBytes, BufferBytes: cfg.BufferBytes,
 		DeliveryTimeout: cfg.DeliveryTimeout, Partitioner: cfg.Partitioner, Compression: cfg.Compression,
 		First: rand.Uint32(), Logger: c.router.Logger, AllowDuplicates: cfg.AllowDuplicates, Counts: &c.produceCounts,
+		Dispatch: dispatch,
 	}, to)
 	if err != nil {
 		return nil, fmt.Errorf("samsa: %w", err)

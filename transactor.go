@@ -137,7 +137,7 @@ func (c *Client) newTransactor(cfg TransactorConfig, owner partition.UUID) (*Tra
 		return nil, fmt.Errorf("samsa: bad TransactorConfig: %w", err)
 	}
 	watched := &transactor.Cluster{Router: c.router, NewWork: cfg.Consumer == nil}
-	producer, err := c.newInnerProducer(cfg.Producer, watched)
+	producer, err := c.newInnerProducer(cfg.Producer, watched, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -149,6 +149,32 @@ type Config struct {
 	// the body does not return in time. Delivery stops while a callback runs.
 	OnAssigned, OnRevoked, OnLost func([]TopicPartition)
 
+	// OnRevoking lets a reader that processes records in the background finish those of revoked
+	// partitions, while the consumer delivers from the others. It requires OnRevoked.
+	//
+	// The consumer calls it like the callbacks above, after the partitions' last records, so it must
+	// not block. It then calls wait, concurrently with Poll and with other callbacks. OnRevoked follows
+	// when wait returns, unless the partitions have been lost, or Close has revoked them. In both
+	// cases, wait should return soon.
+	//
+	// Nil means that OnRevoked follows at once.
+	OnRevoking func([]TopicPartition) (wait func())
+
+	// OnUnread receives the number of a partition's offsets that the consumer has yet to deliver, as of
+	// the last response. It serves a reader that queues the polled records again. Poll calls it after
+	// each turn, on the caller's goroutine. It must not call the consumer, and may be nil.
+	OnUnread func(p TopicPartition, offsets int64)
+
+	// Baseline makes Latest mean the time at which the consumer was created.
+	//
+	// Nil means the time at which it first reads each partition.
+	Baseline Baseline
+
+	// Matcher resolves the patterns in Topics.
+	//
+	// Nil means that Topics has only names.
+	Matcher PatternMatcher
+
 	// Counts accumulates the consumer's statistics. Consumers may share one Counts.
 	//
 	// Nil gives the consumer its own.
@@ -196,7 +222,7 @@ func (c Config) withDefaults() Config {
 }
 
 // validate reports all problems of a config whose defaults have been applied.
-func (c Config) validate(allowPatterns bool) error {
+func (c Config) validate() error {
 	var errs []error
 	switch {
 	case c.Group != "" && len(c.Partitions) > 0:
@@ -227,7 +253,7 @@ func (c Config) validate(allowPatterns bool) error {
 	if c.Start > AtTime {
 		errs = append(errs, fmt.Errorf("Start has no value %d: %w", c.Start, partition.Unsupported))
 	}
-	if errs = append(append(errs, c.checkNames(allowPatterns)...), c.checkLimits()...); len(errs) > 0 {
+	if errs = append(append(errs, c.checkNames()...), c.checkLimits()...); len(errs) > 0 {
 		return fmt.Errorf("bad ConsumerConfig: %w", errors.Join(errs...))
 	}
 	return nil
@@ -235,7 +261,7 @@ func (c Config) validate(allowPatterns bool) error {
 
 // checkNames rejects invalid names and partition numbers. Otherwise the consumer would wait forever
 // for something that cannot exist.
-func (c Config) checkNames(allowPatterns bool) (errs []error) {
+func (c Config) checkNames() (errs []error) {
 	const maxTopics = 1 << 16 // the most that a coordinator decodes
 	if c.Group != "" && len(c.Topics) > maxTopics {
 		errs = append(errs, fmt.Errorf("Topics has %d names; the limit for a group is %d", len(c.Topics), maxTopics))
@@ -243,7 +269,7 @@ func (c Config) checkNames(allowPatterns bool) (errs []error) {
 	for _, name := range c.Topics {
 		if err := topics.Validate(name); err != nil {
 			errs = append(errs, fmt.Errorf("%w: Topics has %w", partition.InvalidTopic, err))
-		} else if !allowPatterns {
+		} else if c.Matcher == nil {
 			errs = append(errs, partition.CheckName(name))
 		}
 	}

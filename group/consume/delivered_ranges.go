@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -56,8 +55,7 @@ func (c *Consumer) validateDeliveries(p *partitionState, l Leader) {
 	if len(h.ranges) == 0 || h.validEpoch >= l.Epoch {
 		return
 	}
-	v, ok := c.cluster.(optional.PositionValidator)
-	if ok && v.LossyEpoch(p.id) > max(h.validEpoch, 0) {
+	if c.cluster.LossyEpoch(p.id) > max(h.validEpoch, 0) {
 		h.ranges = nil
 	}
 	h.validEpoch = l.Epoch

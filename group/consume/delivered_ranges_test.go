@@ -136,7 +136,7 @@ func TestCommitRejectsHighestRecordThatTheLogHasLost(t *testing.T) {
 		p.resetPosition(offsetEpoch{5, 1})
 		p.progress.markDelivered(9, 1)
 		p.seekTo(10)
-		c.validatePosition(cluster, p, p.id, offsetEpoch{10, 1}, Leader{Broker: 1, Epoch: 2})
+		c.validatePosition(p, p.id, offsetEpoch{10, 1}, Leader{Broker: 1, Epoch: 2})
 		p.progress.markDelivered(7, 2)
 		require.ErrorIs(t, c.Commit(t.Context(), recordsAt(7, 8)...), ErrNotAssigned)
 	})

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -34,14 +33,10 @@ func (c *Consumer) reportDenial(err error) bool {
 // reportHiddenTopics reports a denial instead of waiting for a topic that the metadata will not show. It
 // then returns a channel that fires when the check is due again.
 func (c *Consumer) reportHiddenTopics(topics []Topic) <-chan time.Time {
-	permissions, ok := c.cluster.(optional.ReadPermissions)
-	if !ok {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(c.ctx, baseRequestTimeout)
 	defer cancel()
 	for _, t := range topics {
-		if t.Partitions == 0 && c.reportDenial(permissions.ReadDenial(ctx, t.Name)) {
+		if t.Partitions == 0 && c.reportDenial(c.cluster.ReadDenial(ctx, t.Name)) {
 			return time.After(deniedBackoff)
 		}
 	}

@@ -3,7 +3,7 @@ package consume
 import "github.com/samsalog/samsa/partition"
 
 // drainPartitions is the rebalance job that precedes revokePartitions if the reader has an
-// optional.DrainFunc. It waits for the reader outside the queue of jobs, so that neither the other
+// Config.OnRevoking. It waits for the reader outside the queue of jobs, so that neither the other
 // partitions nor OnLost are delayed.
 func (c *Consumer) drainPartitions(generation int, ids []partition.ID) {
 	parts, partitions, ok := c.quiescePartitions(generation, ids)
@@ -17,7 +17,7 @@ func (c *Consumer) drainPartitions(generation int, ids []partition.ID) {
 			c.refetchFrom(p, p.nextOffset) // frees the buffer for the others; a revoked partition is not fetched
 		}
 	})
-	wait := c.membership.drain(partitions)
+	wait := c.cfg.OnRevoking(partitions)
 	c.goroutines.Go(func() {
 		c.runCallback("OnRevoked", func([]TopicPartition) { wait() }, partitions)
 		c.mu.Lock()

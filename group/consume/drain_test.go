@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/samsalog/samsa/internal/optional"
-	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
 )
 
 // A drainingReader is a consumer of two partitions whose drains last until finish is closed.
@@ -17,7 +17,6 @@ type drainingReader struct {
 	*Consumer
 	t       *testing.T
 	cluster *fakeCluster
-	ctx     context.Context
 	finish  chan struct{}
 	events  chan string
 }
@@ -27,10 +26,10 @@ func newDrainingReader(t *testing.T, cfg Config) *drainingReader {
 	record := func(kind string) func([]TopicPartition) {
 		return func(partitions []TopicPartition) { r.events <- fmt.Sprint(kind, partitions) }
 	}
-	r.ctx = optional.WithDrainFunc(t.Context(), func(partitions []TopicPartition) func() {
+	cfg.OnRevoking = func(partitions []TopicPartition) func() {
 		record("drain")(partitions)
 		return func() { <-r.finish }
-	})
+	}
 	cfg.Manual, cfg.OnRevoked, cfg.OnLost = true, record("revoked"), record("lost")
 	r.cluster.assignPartitions(testPartitionID(0), testPartitionID(1))
 	r.Consumer = newTestConsumer(t, cfg, r.cluster)
@@ -39,7 +38,7 @@ func newDrainingReader(t *testing.T, cfg Config) *drainingReader {
 
 // poll returns the partitions of the records of one Poll, which waits for up to 5 s.
 func (r *drainingReader) poll() (partitions []partition.PartitionID) {
-	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(r.t.Context(), 5*time.Second)
 	defer cancel()
 	recs, err := Poll(ctx, r.Consumer, 1, copyRecord)
 	if err != nil {
@@ -126,7 +125,7 @@ func TestDrainDelaysNoLossAndRevokesNoLaterAssignment(t *testing.T) {
 	})
 }
 
-func TestOnRevokedBlocksDeliveryWithoutDrainFunc(t *testing.T) {
+func TestOnRevokedBlocksDeliveryWithoutOnRevoking(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		f.assignPartitions(testPartitionID(0), testPartitionID(1))

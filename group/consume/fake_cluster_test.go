@@ -12,11 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
 )
 
 // fetchSessionsDisabled makes all fake clusters decline to open fetch sessions.
@@ -304,6 +307,24 @@ func (f *fakeCluster) Read(ctx context.Context, _ partition.BrokerID, req partit
 		}
 	}
 }
+
+// The fake hides no topic, loses no records, has no topic configurations, and is reached over a plain link.
+func (*fakeCluster) ReadDenial(context.Context, string) error { return nil }
+func (*fakeCluster) LossyEpoch(partition.ID) log.Epoch        { return 0 }
+func (*fakeCluster) PollLink() idle.Condition                 { return nil }
+func (*fakeCluster) SilenceLimit() time.Duration              { return 0 }
+func (*fakeCluster) TestHooks() *testhook.Registry            { return nil }
+func (*fakeCluster) TestObserver() testhook.Observer          { return nil }
+
+func (*fakeCluster) CachedTopicConfig(partition.UUID) (partition.TopicConfig, bool) {
+	return partition.TopicConfig{}, false
+}
+
+func (*fakeCluster) ValidateOffset(_ context.Context, _ string, _ partition.ID, offset log.Offset, _ log.Epoch) (log.Offset, error) {
+	return offset, nil
+}
+
+func (*fakeCluster) WithEpoch(_ string, p offsets.PartitionCommit) offsets.PartitionCommit { return p }
 
 func (f *fakeCluster) EndSession(_ partition.BrokerID, session int64) {
 	f.withLock(func() { delete(f.sessions, session) })

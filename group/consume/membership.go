@@ -14,7 +14,6 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/stack"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -22,9 +21,8 @@ import (
 // membership is the consumer's group state. It is guarded by the consumer's mu, except for the
 // session pointer, diagnostics, drain and done, which are set only once, and diagnosedHeartbeat.
 type membership struct {
-	session                *group.Session                     // nil without a group
-	diagnostics            func() string                      // see SetDiagnostics; may be nil
-	drain                  optional.DrainFunc[TopicPartition] // from the context of the first read; may be nil
+	session                *group.Session // nil without a group
+	diagnostics            func() string  // see SetDiagnostics; may be nil
 	started                bool
 	nextTickAt             time.Time
 	sessionTimeout         time.Duration             // according to the coordinator, because Kafka ignores the member's own
@@ -244,7 +242,7 @@ func (c *Consumer) beginRevoke(ids []partition.ID) {
 		}
 	}
 	job := c.revokePartitions
-	if c.membership.drain != nil {
+	if c.cfg.OnRevoking != nil {
 		job = c.drainPartitions
 	}
 	c.enqueueRebalanceJob(func(generation int) { job(generation, ids) })
@@ -402,13 +400,9 @@ type namedPartition struct {
 // narrowToTopicsOf returns those of names that are topics of the partitions. It returns all names if
 // the cluster cannot find one of the topics by its ID.
 func (c *Consumer) narrowToTopicsOf(ids []partition.ID, names []string) []string {
-	cache, ok := c.cluster.(optional.TopicConfigCache)
-	if !ok {
-		return names
-	}
 	wanted := make(map[string]bool)
 	for _, id := range ids {
-		config, ok := cache.CachedTopicConfig(id.Topic)
+		config, ok := c.cluster.CachedTopicConfig(id.Topic)
 		if !ok {
 			return names
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/idle"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -20,7 +19,7 @@ func (c *Consumer) run() {
 	if c.membership.session == nil {
 		c.goroutines.Go(c.watchTopics)
 	}
-	if m := c.subscription.matcher; m != nil {
+	if m := c.cfg.Matcher; m != nil {
 		c.goroutines.Go(func() { m.WatchMatches(c.ctx, c.subscribe) })
 	}
 	commitTicker := idle.NewTicker(time.Now(), c.cfg.CommitInterval)
@@ -77,7 +76,7 @@ func (c *Consumer) tickGroupSession(now time.Time) {
 		return
 	}
 	c.mu.Lock()
-	first := !c.membership.started && c.subscription.matcher == nil // with patterns, subscribe sends the join
+	first := !c.membership.started && c.cfg.Matcher == nil // with patterns, subscribe sends the join
 	due := !c.membership.sessionEnded && (first || !c.membership.nextTickAt.IsZero() && !now.Before(c.membership.nextTickAt))
 	c.membership.started = true
 	c.mu.Unlock()
@@ -156,7 +155,7 @@ func (c *Consumer) watchTopics() {
 			}
 		}
 		c.mu.Lock()
-		if c.subscription.matcher != nil {
+		if c.cfg.Matcher != nil {
 			c.dropUnmatchedPartitions(subscribed)
 		}
 		c.trackTopics(subscribed, topics)
@@ -175,7 +174,7 @@ func (c *Consumer) watchTopics() {
 // trackBeforeFirstRead gives a consumer without a group or patterns its partitions, so that the
 // application can position or pause them before it reads. The caller must hold mu.
 func (c *Consumer) trackBeforeFirstRead() {
-	if c.started || c.closing || c.membership.session != nil || c.subscription.matcher != nil {
+	if c.started || c.closing || c.membership.session != nil || c.cfg.Matcher != nil {
 		return
 	}
 	topics, _ := c.lookUpTopics(c.subscription.names)
@@ -215,7 +214,7 @@ func (c *Consumer) trackPartition(parts map[TopicPartition]*partitionState, t To
 	case old == nil:
 		p := c.addPartition(tp, partitionIDOf(t, tp.Partition))
 		parts[tp] = p
-		if ages, ok := c.cluster.(optional.PartitionAges); ok && c.cfg.Start == Latest && ages.CreatedLater(p.id) {
+		if c.cfg.Start == Latest && c.cfg.Baseline != nil && c.cfg.Baseline.CreatedLater(p.id) {
 			p.resetPosition(offsetEpoch{0, log.NoEpoch})
 		}
 	case old.id.Topic != t.ID:

@@ -10,12 +10,14 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// In a baselineCluster, each partition ended at offset 3 when the consumer was created.
-type baselineCluster struct{ *fakeCluster }
+// In a fixedBaseline, each partition ended at offset 3 when the consumer was created.
+type fixedBaseline struct{}
 
-func (baselineCluster) EndAtCreation(partition.ID) (log.Offset, bool) { return 3, true }
+func (fixedBaseline) CreatedLater(partition.ID) bool { return false }
 
-func (baselineCluster) CreationTime() int64 { return 0 }
+func (fixedBaseline) EndAtCreation(partition.ID) (log.Offset, bool) { return 3, true }
+
+func (fixedBaseline) CreationTime() int64 { return 0 }
 
 func TestLatestReturnsToItsBaselineOnlyBeforeTheFirstStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -23,7 +25,8 @@ func TestLatestReturnsToItsBaselineOnlyBeforeTheFirstStart(t *testing.T) {
 		f.appendRecords(testPartitionID(0), 10)
 		cfg := groupConfig()
 		cfg.Start = Latest
-		c := newUnstartedConsumer(t, cfg, baselineCluster{f}, 1)
+		cfg.Baseline = fixedBaseline{}
+		c := newUnstartedConsumer(t, cfg, f, 1)
 		p := c.partitions[0]
 		first, _ := c.defaultStartOffset(p, false)
 		require.EqualValues(t, 3, first.offset)

@@ -9,7 +9,6 @@ import (
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/base/sleep"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -180,7 +179,7 @@ func (c *Consumer) fetchGroupStarts(parts []*partitionState) (starts groupStarts
 		resp, err = c.cluster.FetchOffsets(ctx, req)
 		return err
 	})
-	if c.subscription.matcher == nil { // a pattern drops a hidden topic by itself
+	if c.cfg.Matcher == nil { // a pattern drops a hidden topic by itself
 		c.reportDenial(err)
 	}
 	if err == nil {
@@ -227,8 +226,8 @@ func (c *Consumer) defaultStartOffset(p *partitionState, younger bool) (offsetEp
 		if younger {
 			return offsetEpoch{0, log.NoEpoch}, true
 		}
-		if baseline, ok := c.cluster.(optional.StartBaseline); ok && !c.hasStartedBefore(p.id) {
-			return c.startAtCreation(baseline, p.id)
+		if c.cfg.Baseline != nil && !c.hasStartedBefore(p.id) {
+			return c.startAtCreation(p.id)
 		}
 	}
 	leaders, _ := c.cluster.Leaders([]partition.ID{p.id})
@@ -251,11 +250,11 @@ func (c *Consumer) defaultStartOffset(p *partitionState, younger bool) (offsetEp
 
 // startAtCreation returns the position at which a partition ended when the consumer was created, and
 // false if the lookup failed.
-func (c *Consumer) startAtCreation(baseline optional.StartBaseline, id partition.ID) (offsetEpoch, bool) {
-	if end, known := baseline.EndAtCreation(id); known {
+func (c *Consumer) startAtCreation(id partition.ID) (offsetEpoch, bool) {
+	if end, known := c.cfg.Baseline.EndAtCreation(id); known {
 		return offsetEpoch{end, log.NoEpoch}, true
 	}
-	at, err := c.offsetForTime(c.ctx, id, baseline.CreationTime())
+	at, err := c.offsetForTime(c.ctx, id, c.cfg.Baseline.CreationTime())
 	return at, err == nil
 }
 

@@ -5,23 +5,21 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/optional"
 )
 
 // subscription is the set of topics that Config.Topics currently stands for. It is guarded by the
-// consumer's mu, except for matcher, which is set only once.
+// consumer's mu.
 type subscription struct {
-	matcher optional.PatternMatcher // nil if Config.Topics has no pattern
-	pending bool                    // the patterns have not been resolved yet, so the consumer must not join
-	names   []string                // replaced as a whole
-	changed chan struct{}           // capacity 1; wakes watchTopics
+	pending bool          // the patterns have not been resolved yet, so the consumer must not join
+	names   []string      // replaced as a whole
+	changed chan struct{} // capacity 1; wakes watchTopics
 }
 
-func newSubscription(topics []string, cluster Cluster) subscription {
-	if m, ok := cluster.(optional.PatternMatcher); ok {
-		return subscription{matcher: m, pending: true, changed: make(chan struct{}, 1)}
+func newSubscription(cfg Config) subscription {
+	if cfg.Matcher != nil {
+		return subscription{pending: true, changed: make(chan struct{}, 1)}
 	}
-	return subscription{names: topics}
+	return subscription{names: cfg.Topics}
 }
 
 // subscribe replaces the subscription. The first call makes the consumer join its group.

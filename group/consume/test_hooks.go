@@ -7,7 +7,6 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/testhook"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
@@ -26,12 +25,12 @@ type testHooks struct {
 }
 
 func (c *Consumer) registerTestHooks() {
-	r := testhook.Of(c.cluster)
+	r := c.cluster.TestHooks()
 	if r == nil {
 		return
 	}
 	c.testHooks.registry = r
-	c.testHooks.observer = testhook.ObserverOf(c.cluster)
+	c.testHooks.observer = c.cluster.TestObserver()
 	c.testHooks.observesCalls = c.testHooks.observer != nil && !c.belongsToHandler()
 	hook := testhook.Consumer{
 		Observer: c.testHooks.observer,
@@ -40,8 +39,8 @@ func (c *Consumer) registerTestHooks() {
 			return c.Seek(TopicPartition{p.Topic, partition.PartitionID(p.Number)}, log.Offset(offset))
 		},
 	}
-	if router, ok := c.subscription.matcher.(optional.MetadataSyncer); ok {
-		hook.SyncMetadata = router.Sync
+	if c.cfg.Matcher != nil {
+		hook.SyncMetadata = c.cfg.Matcher.Sync
 	}
 	c.testHooks.unregister = r.Consumers.Add(hook)
 }
@@ -111,7 +110,7 @@ func (c *Consumer) stateForTest() testhook.ConsumerState {
 		Reader: c.testHooks.reader, Reading: c.loopOrPollActive, Processing: c.appProcessingRecords,
 		Rebalancing: c.closing || m.rebalanceWorkerRunning || m.session != nil && !m.sessionEnded && m.session.Epoch() == group.Join,
 	}
-	if sub := &c.subscription; sub.matcher != nil && c.started && (sub.pending || !sub.matcher.MatchesSettled()) {
+	if c.cfg.Matcher != nil && c.started && (c.subscription.pending || !c.cfg.Matcher.MatchesSettled()) {
 		s.Topics, s.Rebalancing = nil, true
 	}
 	for _, tp := range c.cfg.Partitions {
@@ -123,7 +122,7 @@ func (c *Consumer) stateForTest() testhook.ConsumerState {
 			pos.Next = int64(p.nextOffset)
 		}
 		s.Positions = append(s.Positions, pos)
-		s.Rebalancing = s.Rebalancing || p.revoking && m.drain != nil // no job runs while it is drained
+		s.Rebalancing = s.Rebalancing || p.revoking && c.cfg.OnRevoking != nil // no job runs while it is drained
 	}
 	return s
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -21,15 +20,14 @@ func (c *Consumer) awaitsValidation(p *partitionState, l Leader) bool {
 	if p.validEpoch < 0 || p.validEpoch >= l.Epoch || c.cfg.Start == At || c.cfg.External != nil { // those offsets are the application's
 		return false
 	}
-	v, ok := c.cluster.(optional.PositionValidator)
-	if !ok || v.LossyEpoch(p.id) <= p.validEpoch {
+	if c.cluster.LossyEpoch(p.id) <= p.validEpoch {
 		return false
 	}
 	if !p.validating {
 		p.validating = true
 		id, at := p.id, offsetEpoch{p.fetchOffset, p.validEpoch}
 		c.goroutines.Go(func() {
-			c.validatePosition(v, p, id, at, l)
+			c.validatePosition(p, id, at, l)
 			c.sendQueuedFetches()
 		})
 	}
@@ -37,10 +35,10 @@ func (c *Consumer) awaitsValidation(p *partitionState, l Leader) bool {
 }
 
 // validatePosition makes one attempt to validate p's fetch position, and queues p for a fetch.
-func (c *Consumer) validatePosition(v optional.PositionValidator, p *partitionState, id partition.ID, at offsetEpoch, l Leader) {
+func (c *Consumer) validatePosition(p *partitionState, id partition.ID, at offsetEpoch, l Leader) {
 	var to log.Offset
 	err := c.callWithTimeout(c.ctx, &c.timeouts.leaderLookup, "validation of a position", func(ctx context.Context) (err error) {
-		to, err = v.ValidateOffset(ctx, p.name.Topic, id, at.offset, at.epoch)
+		to, err = c.cluster.ValidateOffset(ctx, p.name.Topic, id, at.offset, at.epoch)
 		return err
 	})
 	var code partition.Code
@@ -78,9 +76,8 @@ func (c *Consumer) commitEpoch(pc pendingCommit) log.Epoch {
 	if pc.position.epoch != 0 {
 		return max(pc.position.epoch, log.NoEpoch) // lower epochs are reserved; see [offsets.Commit]
 	}
-	v, ok := c.cluster.(optional.PositionValidator)
 	switch delivered := pc.partition.progress.delivered; {
-	case !ok || v.LossyEpoch(pc.partition.id) <= 0:
+	case c.cluster.LossyEpoch(pc.partition.id) <= 0:
 		return 0
 	case delivered.epoch >= 0 && pc.position.offset <= delivered.offset:
 		return delivered.epoch
@@ -93,11 +90,7 @@ func (c *Consumer) commitEpoch(pc pendingCommit) log.Epoch {
 // addMissingEpochs completes commits in place. A position that Start or Seek has set has no epoch until
 // a record is read there.
 func (c *Consumer) addMissingEpochs(commits []offsets.PartitionCommit) {
-	source, ok := c.cluster.(optional.EpochSource)
-	if !ok {
-		return
-	}
 	for i, p := range commits {
-		commits[i] = source.WithEpoch(c.cfg.Group, p)
+		commits[i] = c.cluster.WithEpoch(c.cfg.Group, p)
 	}
 }

@@ -82,7 +82,7 @@ func TestValidationReturnsToTheFirstLostOffset(t *testing.T) {
 				p.resetPosition(reached)
 				p.progress.rewindTarget = committed
 				tt.meanwhile(p)
-				c.validatePosition(tt.cluster, p, p.id, reached, Leader{Broker: 1, Epoch: 3})
+				c.validatePosition(p, p.id, reached, Leader{Broker: 1, Epoch: 3})
 				require.Equal(t, tt.want, offsetEpoch{p.fetchOffset, p.validEpoch})
 				require.Equal(t, tt.rewindTarget, p.progress.rewindTarget)
 			})

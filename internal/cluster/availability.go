@@ -25,7 +25,7 @@ func (r *Router) partitionsByAvailability(t partition.Topic) (available, unavail
 	return available, unavailable
 }
 
-// AcceptsRecords implements [optional.PartitionAvailability]. Only AcksAll needs MinISR replicas.
+// AcceptsRecords implements [produce.Cluster]. Only AcksAll needs MinISR replicas.
 func (r *Router) AcceptsRecords(id partition.ID, acks partition.Acks) bool {
 	if acks == partition.AcksAll {
 		return r.PartitionAvailable(id)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/deploy"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -22,9 +21,7 @@ import (
 // otherKindTimeout limits how long a reset waits for the coordinator of another group.
 const otherKindTimeout = 2 * time.Second
 
-var _ optional.EpochSource = (*Router)(nil)
-
-// WithEpoch implements [optional.EpochSource]. It adds no epoch where nothing would validate it: at
+// WithEpoch implements [consume.Cluster]. It adds no epoch where nothing would validate it: at
 // offset 0, on Kafka, and in a requeue topic, where handlers ignore a reset.
 func (r *Router) WithEpoch(groupName string, p offsets.PartitionCommit) offsets.PartitionCommit {
 	if p.Epoch != log.NoEpoch || p.Offset <= 0 || r.IsKafka() {

@@ -3,17 +3,14 @@ package cluster
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
-var _ optional.DispatchCluster = (*ProducerRouter)(nil)
-
 // An attemptWait is the result of [ProducerRouter.StartAttempt].
 type attemptWait = func(context.Context) (partition.ProduceResponse, error)
 
-// CanStartAttempt implements [optional.DispatchCluster].
+// CanStartAttempt implements [produce.DispatchCluster].
 func (r *ProducerRouter) CanStartAttempt(id partition.ID) bool {
 	st, ok := r.View.State(id)
 	if !ok || st.Leader == partition.NoBroker {
@@ -26,7 +23,7 @@ func (r *ProducerRouter) CanStartAttempt(id partition.ID) bool {
 	return ok && !r.withoutSharedRequests.contains(leader.ID, leader.Epoch)
 }
 
-// RemoteLeader implements [optional.DispatchCluster].
+// RemoteLeader implements [produce.DispatchCluster].
 func (r *ProducerRouter) RemoteLeader(id partition.ID) partition.BrokerID {
 	st, ok := r.View.State(id)
 	if !ok || st.Leader == r.LocalBroker {
@@ -35,7 +32,7 @@ func (r *ProducerRouter) RemoteLeader(id partition.ID) partition.BrokerID {
 	return st.Leader
 }
 
-// StartAttempt implements [optional.DispatchCluster].
+// StartAttempt implements [produce.DispatchCluster].
 func (r *ProducerRouter) StartAttempt(req partition.ProduceRequest, batch log.Batch, notify func()) attemptWait {
 	id := req.ID
 	st, ok := r.View.State(id)

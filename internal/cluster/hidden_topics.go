@@ -143,7 +143,7 @@ func (r *Router) findAfterSync(ctx context.Context, name string, op acl.Operatio
 	}
 }
 
-// ReadDenial implements [optional.ReadPermissions]. Code that draws a conclusion from the absence of a topic in
+// ReadDenial implements [consume.Cluster]. Code that draws a conclusion from the absence of a topic in
 // the view calls it first.
 func (r *Router) ReadDenial(ctx context.Context, topic string) error {
 	if r.visibility().hidden == nil {

@@ -16,7 +16,7 @@ type RootFuncs struct {
 	Client             func(client any) ClientInternals
 	Consumer           func(consumer any) *consume.Consumer
 	Table              func(table any) TableInternals
-	NewConsumer        func(client, cfg any, memberSuffix string, bufferBytes int) (consumer any, _ error)
+	NewConsumer        func(client, cfg any, internals ConsumerInternals) (consumer any, _ error)
 	SetRecordTopicID   func(record any, id partition.UUID)
 	ValidateRecord     func(ctx context.Context, producer, record any) error
 	SendBounded        func(ctx context.Context, producer, record any, done func(error))
@@ -57,6 +57,17 @@ type ClientInternals struct {
 	LeaveGroups func(context.Context) error
 	// Policy is [Router.Policy].
 	Policy func(context.Context) (*acl.Policy, error)
+}
+
+// ConsumerInternals holds the settings of a consumer that samsa.ConsumerConfig does not offer.
+type ConsumerInternals struct {
+	// MemberSuffix is appended to the random member ID. Handlers advertise their features in it.
+	MemberSuffix string
+
+	// See [consume.Config] for these.
+	BufferBytes int
+	OnRevoking  func([]consume.TopicPartition) (wait func())
+	OnUnread    func(p consume.TopicPartition, offsets int64)
 }
 
 // AuthorizeFunc is samsa.Config.Authorize with the fields of a samsa.Request as parameters. For the

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
@@ -17,16 +16,17 @@ import (
 // forbiddenRecheckInterval is how often a consumer checks whether it may read a forbidden topic now.
 const forbiddenRecheckInterval = time.Minute
 
-// ForConsumer returns the cluster for a consumer with the given configuration. If cfg.Topics has a
-// pattern, the result also resolves it. With StartLatest, it waits briefly for its baseline.
-func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
-	baseline := r.newBaseline(cfg)
+// ForConsumer returns the cluster for a consumer with the given configuration. It sets cfg.Baseline,
+// and cfg.Matcher if cfg.Topics has a pattern. With StartLatest, it waits briefly for the baseline.
+func (r *Router) ForConsumer(cfg *consume.Config) consume.Cluster {
+	baseline := r.newBaseline(*cfg)
+	cfg.Baseline = baseline
 	member := &memberOrigin{baseline: baseline}
 	if cfg.Start == consume.AtTime {
 		member.startTime = cfg.Since
 	}
 	if !slices.ContainsFunc(cfg.Topics, topics.IsPattern) {
-		return baselineRouter{r, baseline, member}
+		return consumerRouter{r, member}
 	}
 	p := &patternRouter{
 		Router: r, baseline: baseline, member: member, logger: r.Logger, named: make(map[string]bool),
@@ -43,8 +43,11 @@ func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
 		}
 	}
 	if cfg.Group != "" && r.IsKafka() {
-		return &kafkaPatternRouter{patternRouter: p, group: cfg.Group, startLatest: cfg.Start == consume.Latest}
+		k := &kafkaPatternRouter{patternRouter: p, group: cfg.Group, startLatest: cfg.Start == consume.Latest}
+		cfg.Matcher = k
+		return k
 	}
+	cfg.Matcher = p
 	return p
 }
 
@@ -66,13 +69,6 @@ type patternRouter struct {
 	settled    bool                  // no candidate was undecided at settledAt
 	settledAt  log.Offset            // the metadata offset of the latest update
 }
-
-var (
-	_ optional.PatternMatcher = (*patternRouter)(nil)
-	_ optional.MetadataSyncer = (*patternRouter)(nil)
-	_ optional.PartitionAges  = (*patternRouter)(nil)
-	_ optional.StartBaseline  = (*patternRouter)(nil)
-)
 
 // A candidate is an existing topic whose name a pattern matches.
 type candidate struct {

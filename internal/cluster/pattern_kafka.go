@@ -9,7 +9,6 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/base/sleep"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -25,8 +24,6 @@ type kafkaPatternRouter struct {
 	group       string
 	startLatest bool
 }
-
-var _ optional.PatternMatcher = (*kafkaPatternRouter)(nil)
 
 // WatchMatches is like [patternRouter.WatchMatches], but first commits the start of a new group.
 func (k *kafkaPatternRouter) WatchMatches(ctx context.Context, update func(names []string)) {

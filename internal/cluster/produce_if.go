@@ -13,9 +13,7 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-var _ produce.ConditionalCluster = (*Router)(nil)
-
-// ResolveWritable implements [produce.ConditionalCluster].
+// ResolveWritable implements [produce.Cluster].
 func (r *Router) ResolveWritable(ctx context.Context, topic, topicID string, p partition.PartitionID) (partition.ID, error) {
 	if err := errors.Join(partition.CheckName(topic), CheckNotInternal(topic)); err != nil {
 		return partition.ID{}, err
@@ -43,7 +41,7 @@ func (r *Router) ResolveWritable(ctx context.Context, topic, topicID string, p p
 	return id, err
 }
 
-// ProduceIf implements [produce.ConditionalCluster].
+// ProduceIf implements [produce.Cluster].
 func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) (resp partition.ProduceIfResponse, err error) {
 	if err := r.awaitWriteHolds(ctx); err != nil { // the producer may have found the topic in the cache
 		return resp, fmt.Errorf("%w: %w", produce.ErrNotSent, err)

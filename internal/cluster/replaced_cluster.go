@@ -77,7 +77,7 @@ func (r *Router) yieldToRestore(ctx context.Context, cfg partition.TopicConfig) 
 }
 
 // Heartbeat implements consume.Cluster.
-func (b baselineRouter) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+func (b consumerRouter) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
 	return b.member.heartbeat(ctx, b.Router, req)
 }
 

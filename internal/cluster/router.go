@@ -96,15 +96,8 @@ type Router struct {
 type callEnder interface{ End(cause error) }
 
 var (
-	_ produce.Cluster                       = (*Router)(nil)
-	_ consume.Cluster                       = (*Router)(nil)
-	_ optional.MetadataCache[produce.Topic] = (*Router)(nil)
-	_ optional.TopicConfigCache             = (*Router)(nil)
-	_ optional.PartitionAvailability        = (*Router)(nil)
-	_ optional.LinkedCluster                = (*Router)(nil)
-	_ optional.ReadPermissions              = (*Router)(nil)
-	_ idle.SilenceDetector                  = (*Router)(nil)
-	_ testhook.Provider                     = (*Router)(nil)
+	_ produce.Cluster = (*Router)(nil)
+	_ consume.Cluster = (*Router)(nil)
 )
 
 // New returns a router that looks brokers up in v and reaches them through l. The caller must close
@@ -123,10 +116,10 @@ func (r *Router) Close() {
 	r.goroutines.Wait()
 }
 
-// PollLink implements [optional.LinkedCluster].
+// PollLink implements [consume.Cluster].
 func (r *Router) PollLink() idle.Condition { return r.Link }
 
-// SilenceLimit implements [idle.SilenceDetector].
+// SilenceLimit implements [consume.Cluster].
 func (r *Router) SilenceLimit() time.Duration { return r.Silence }
 
 // Context returns a context that is cancelled when the router is closed.

@@ -86,7 +86,7 @@ func (r *ProducerRouter) tryShareRequest(st partition.State, req partition.Produ
 	return sender.open.call.Add(req, batch, notify).Wait
 }
 
-// SendRequests implements [optional.DispatchCluster].
+// SendRequests implements [produce.DispatchCluster].
 func (r *ProducerRouter) SendRequests() bool {
 	sent := len(r.collected) > 0
 	for _, request := range r.collected {

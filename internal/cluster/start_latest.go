@@ -10,7 +10,6 @@ import (
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/base/sleep"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/delta"
@@ -44,13 +43,13 @@ func (b *baseline) CreatedLater(id partition.ID) bool {
 	return counts != nil && int(id.Partition) >= (*counts)[id.Topic] && !b.hidden.Contains(id.Topic)
 }
 
-// EndAtCreation implements [optional.StartBaseline].
+// EndAtCreation implements [consume.Baseline].
 func (b *baseline) EndAtCreation(id partition.ID) (end log.Offset, known bool) {
 	end, known = b.ends[id]
 	return end, known || b.CreatedLater(id)
 }
 
-// CreationTime implements [optional.StartBaseline].
+// CreationTime implements [consume.Baseline].
 func (b *baseline) CreationTime() int64 { return b.createdAt.UnixMilli() }
 
 // seenForJoin returns the metadata offset at which a new group begins, given the one that the consumer
@@ -66,17 +65,11 @@ func (b *baseline) seenForJoin(r *Router, atCreation log.Offset) log.Offset {
 	return current
 }
 
-// A baselineRouter is the Router of one consumer without patterns.
-type baselineRouter struct {
+// A consumerRouter is the Router of one consumer without patterns.
+type consumerRouter struct {
 	*Router
-	*baseline
 	member *memberOrigin
 }
-
-var (
-	_ optional.PartitionAges = baselineRouter{}
-	_ optional.StartBaseline = baselineRouter{}
-)
 
 // newBaseline returns the baseline of a new consumer. It stays unknown unless cfg.Start is Latest.
 func (r *Router) newBaseline(cfg consume.Config) *baseline {

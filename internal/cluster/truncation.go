@@ -4,20 +4,17 @@ import (
 	"context"
 	"errors"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
-var _ optional.PositionValidator = (*Router)(nil)
-
-// LossyEpoch implements [optional.PositionValidator].
+// LossyEpoch implements [consume.Cluster].
 func (r *Router) LossyEpoch(id partition.ID) log.Epoch {
 	st, _ := r.View.State(id)
 	return st.LossyEpoch
 }
 
-// ValidateOffset implements [optional.PositionValidator]. It uses ordinary reads, so it works with
+// ValidateOffset implements [consume.Cluster]. It uses ordinary reads, so it works with
 // brokers of any release.
 func (r *Router) ValidateOffset(ctx context.Context, topic string, id partition.ID, offset log.Offset, epoch log.Epoch) (log.Offset, error) {
 	lossy := r.LossyEpoch(id)

@@ -38,12 +38,11 @@ func Consumer(c *samsa.Consumer) *consume.Consumer { return cluster.Root.Consume
 // Table returns the internals of a table.
 func Table[T any](t *samsa.Table[T]) cluster.TableInternals { return cluster.Root.Table(t) }
 
-// NewHandlerConsumer is like [samsa.Client.NewConsumer], for handlers and their schedulers. It appends
-// memberSuffix, in which they advertise their features, to the random member ID. The consumer's buffers
-// shrink with the available memory, because a process has one consumer for each of its handlers.
-func NewHandlerConsumer(c *samsa.Client, cfg samsa.ConsumerConfig, memberSuffix string) (*samsa.Consumer, error) {
-	bufferBytes := limits.ConsumerBufferBytes / sysmem.BudgetDivisor(sysmem.Available())
-	consumer, err := cluster.Root.NewConsumer(c, cfg, memberSuffix, bufferBytes)
+// NewHandlerConsumer is like [samsa.Client.NewConsumer], for handlers and their schedulers. It sets
+// internals.BufferBytes from the available memory, because a process has one consumer for each of its handlers.
+func NewHandlerConsumer(c *samsa.Client, cfg samsa.ConsumerConfig, internals cluster.ConsumerInternals) (*samsa.Consumer, error) {
+	internals.BufferBytes = limits.ConsumerBufferBytes / sysmem.BudgetDivisor(sysmem.Available())
+	consumer, err := cluster.Root.NewConsumer(c, cfg, internals)
 	return consumer.(*samsa.Consumer), err
 }
 

@@ -96,7 +96,7 @@ func (c *afterFuncCountingContext) Value(any) any { return nil }
 // producer is closed.
 func TestContextSharedByConsecutiveBatchesIsRegisteredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, err := New(Config{}, newFakeCluster())
+		p, err := New(Config{}, asCluster(newFakeCluster()))
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		long := &afterFuncCountingContext{Context: ctx}
@@ -131,7 +131,7 @@ func TestContextSharedByConsecutiveBatchesIsRegisteredOnce(t *testing.T) {
 // shutdown.
 func TestCloseIsSafeToCallConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, err := New(Config{}, newFakeCluster())
+		p, err := New(Config{}, asCluster(newFakeCluster()))
 		require.NoError(t, err)
 		ctx := &afterFuncCountingContext{Context: t.Context()}
 		for range 3 {

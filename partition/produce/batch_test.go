@@ -37,7 +37,7 @@ func TestOnlyFirstSendAttemptLetsLeaderSkipValidation(t *testing.T) {
 		return injectedProduceResult{}
 	}
 	c := &requestRecordingCluster{fakeCluster: f}
-	p, err := New(Config{}, c)
+	p, err := New(Config{}, asCluster(c))
 	require.NoError(t, err)
 	for range 2 { // the second batch reuses the memory of the first
 		_, err = p.SendSync(t.Context(), newRecord("a"))

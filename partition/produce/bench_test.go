@@ -29,7 +29,7 @@ func (n *discardCluster) Produce(_ context.Context, _ partition.ProduceRequest, 
 func BenchmarkSend(b *testing.B) {
 	for _, size := range []int{100, 1024} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			p, err := New(Config{}, &discardCluster{})
+			p, err := New(Config{}, asCluster(&discardCluster{}))
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -51,7 +51,7 @@ func BenchmarkSend(b *testing.B) {
 
 // BenchmarkSendAndAwaitCallback has the cost of a batch with callbacks, because each record is one.
 func BenchmarkSendAndAwaitCallback(b *testing.B) {
-	p, err := New(Config{}, &discardCluster{})
+	p, err := New(Config{}, asCluster(&discardCluster{}))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func BenchmarkSendAndAwaitCallback(b *testing.B) {
 }
 
 func BenchmarkSendSync(b *testing.B) {
-	p, err := New(Config{}, &discardCluster{})
+	p, err := New(Config{}, asCluster(&discardCluster{}))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func (c *groupCommitCluster) Produce(context.Context, partition.ProduceRequest, 
 func BenchmarkWaitingSenders(b *testing.B) {
 	for _, partitions := range []int{1, 24, 100, 1000} {
 		b.Run(fmt.Sprint(partitions, "parts"), func(b *testing.B) {
-			p, err := New(Config{}, &groupCommitCluster{partitions: partitions})
+			p, err := New(Config{}, asCluster(&groupCommitCluster{partitions: partitions}))
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -78,6 +78,11 @@ type Config struct {
 	// also disabled if Acks is not AcksAll.
 	AllowDuplicates bool
 
+	// Dispatch lets one goroutine send the batches of many partitions.
+	//
+	// Nil gives each partition its own sender, as transactions need.
+	Dispatch DispatchCluster
+
 	// Counts accumulates the producer's statistics. Several producers may share it.
 	//
 	// Nil means that the producer allocates its own.

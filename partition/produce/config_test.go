@@ -28,10 +28,10 @@ func TestNewRejectsInvalidConfigs(t *testing.T) {
 		{Config{BufferBytes: 32}, "BufferBytes is 32; it must be 256 or more"},
 		{Config{BufferBytes: -1}, "BufferBytes is -1; it must be 256 or more"},
 	} {
-		_, err := New(tt.cfg, newFakeCluster())
+		_, err := New(tt.cfg, asCluster(newFakeCluster()))
 		require.EqualError(t, err, "bad ProducerConfig: "+tt.text)
 	}
-	_, err := New(Config{Linger: -1, BatchBytes: -1, Acks: 9, Compression: 5}, newFakeCluster())
+	_, err := New(Config{Linger: -1, BatchBytes: -1, Acks: 9, Compression: 5}, asCluster(newFakeCluster()))
 	for _, name := range []string{"Linger", "BatchBytes", "Acks", "Compression", "codec 5"} {
 		require.ErrorContains(t, err, name, "all at once")
 	}

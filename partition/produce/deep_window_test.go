@@ -51,7 +51,7 @@ func (c *sharedLinkCluster) Produce(_ context.Context, _ partition.ProduceReques
 
 // importEvents sends the given megabytes, and returns how long that took.
 func (c *sharedLinkCluster) importEvents(t *testing.T, cfg Config, megabytes int) time.Duration {
-	p, err := New(cfg, c)
+	p, err := New(cfg, asCluster(c))
 	require.NoError(t, err)
 	began := time.Now()
 	sendAndFlush(t, p, newEvents(250*megabytes, 4000))

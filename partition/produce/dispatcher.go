@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/stack"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/window"
@@ -30,7 +29,7 @@ const (
 // and the callbacks of users.
 type dispatcher struct {
 	producer *Producer
-	cluster  optional.DispatchCluster // nil if the dispatcher is off
+	cluster  DispatchCluster // nil if the dispatcher is off
 
 	mu       sync.Mutex // guards the fields below; held only briefly
 	inbox    dispatcherInbox
@@ -69,7 +68,7 @@ func (d *dispatcher) init(p *Producer) {
 	d.producer = p
 	d.lanes = make(lanes)
 	if p.cfg.Linger == 0 && p.cfg.Compression == log.NoCompression && p.cfg.Acks != partition.AcksNone {
-		d.cluster, _ = p.cluster.(optional.DispatchCluster)
+		d.cluster = p.cfg.Dispatch
 	}
 }
 

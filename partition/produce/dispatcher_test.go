@@ -84,7 +84,8 @@ func (c *bufferingCluster) StartAttempt(req partition.ProduceRequest, b log.Batc
 // startBurstProducer returns a producer that behaves as if many calls of SendSync were waiting.
 func startBurstProducer(t *testing.T, cfg Config, c *bufferingCluster) *Producer {
 	cfg.Partitioner = partition.Manual
-	p, err := New(cfg, c)
+	cfg.Dispatch = c
+	p, err := New(cfg, asCluster(c))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, p.Close(context.Background())) })
 	p.syncCalls.Add(minSyncCallsForBurst)

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
 )
 
 // A fakeCluster stores batches in real logs and validates them as a leader does. If fault is set,
@@ -178,7 +181,7 @@ func (f *fakeCluster) partitionValues(topic string, part partition.PartitionID) 
 
 func startProducer(t *testing.T, cfg Config, f *fakeCluster) *Producer {
 	t.Helper()
-	p, err := New(cfg, f)
+	p, err := New(cfg, asCluster(f))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, p.Close(context.Background())) })
 	return p
@@ -238,3 +241,42 @@ func (f *fakeCluster) writtenBatches() [][]string {
 	defer f.mu.Unlock()
 	return f.valuesPerBatch
 }
+
+// fakeBrokers has the two methods in which the tests' clusters differ.
+type fakeBrokers interface {
+	Topic(ctx context.Context, name string) (Topic, error)
+	Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error)
+}
+
+// A testCluster adds the other methods of a Cluster. Its metadata changes once per second.
+type testCluster struct{ fakeBrokers }
+
+func asCluster(b fakeBrokers) Cluster { return testCluster{b} }
+
+func (c testCluster) CachedTopic(name string) (Topic, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return c.Topic(ctx, name)
+}
+
+func (testCluster) Outdated() *atomic.Bool {
+	expired := new(atomic.Bool)
+	time.AfterFunc(time.Second, func() { expired.Store(true) })
+	return expired
+}
+
+func (testCluster) CachedTopicConfig(partition.UUID) (partition.TopicConfig, bool) {
+	return partition.TopicConfig{}, false
+}
+
+func (testCluster) ResolveWritable(context.Context, string, string, partition.PartitionID) (partition.ID, error) {
+	return partition.ID{}, partition.Unsupported
+}
+
+func (testCluster) ProduceIf(context.Context, partition.ProduceIfRequest, log.Batch) (partition.ProduceIfResponse, error) {
+	return partition.ProduceIfResponse{}, partition.Unsupported
+}
+
+func (testCluster) AcceptsRecords(partition.ID, partition.Acks) bool { return true }
+func (testCluster) TestHooks() *testhook.Registry                    { return nil }
+func (testCluster) TestObserver() testhook.Observer                  { return nil }

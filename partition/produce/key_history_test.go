@@ -37,7 +37,7 @@ func TestKeyHistoryLowersOnlyTheDefaultBatchSize(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &slowLinkCluster{bytesPerSecond: 1e9, keyHistory: tc.keyHistory}
-			p, err := New(Config{BatchBytes: tc.batchBytes, Linger: time.Second}, c)
+			p, err := New(Config{BatchBytes: tc.batchBytes, Linger: time.Second}, asCluster(c))
 			require.NoError(t, err)
 			sendAndFlush(t, p, newEvents(10_000, 200))
 			require.NoError(t, p.Close(t.Context()))
@@ -49,7 +49,7 @@ func TestKeyHistoryLowersOnlyTheDefaultBatchSize(t *testing.T) {
 func TestKeyHistoryKeepsLargeRecordsAndGroupsInOneBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowLinkCluster{bytesPerSecond: 1e9, keyHistory: true}
-		p, err := New(Config{}, c)
+		p, err := New(Config{}, asCluster(c))
 		require.NoError(t, err)
 		sendAndFlush(t, p, newEvents(1, 900_000))
 		var results resultRecorder
@@ -64,7 +64,7 @@ func TestKeyHistoryKeepsLargeRecordsAndGroupsInOneBatch(t *testing.T) {
 func TestSmallBatchesOfKeyHistoryArePipelinedAgainAfterTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowLinkCluster{bytesPerSecond: 10 * keyhistory.BatchBytes, keyHistory: true}
-		p, err := New(Config{}, c)
+		p, err := New(Config{}, asCluster(c))
 		require.NoError(t, err)
 		sendAndFlush(t, p, newEvents(1, 200))
 		q := p.queues()[0]
@@ -88,7 +88,7 @@ func TestOnlyBackloggedTransactionLeavesTheSmallBatches(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &slowLinkCluster{bytesPerSecond: 1e9, roundTrip: tc.roundTrip, keyHistory: true}
-			p, err := New(Config{}, c)
+			p, err := New(Config{}, asCluster(c))
 			require.NoError(t, err)
 			if tc.isTransactional {
 				p.BeginTransaction("import", 1, 0, nil)

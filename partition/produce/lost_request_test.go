@@ -44,7 +44,7 @@ func TestLostRequestIsResentWithinDeliveryTimeout(t *testing.T) {
 func TestSlowRequestMayUseWholeDeliveryTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowLinkCluster{bytesPerSecond: 10_000}
-		p, err := New(Config{DeliveryTimeout: 10 * time.Second}, c)
+		p, err := New(Config{DeliveryTimeout: 10 * time.Second}, asCluster(c))
 		require.NoError(t, err)
 		sizes := []int{90_000, 90_000, 1, 90_000}
 		for i, size := range sizes {

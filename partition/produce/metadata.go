@@ -6,36 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
 )
-
-// pollingMetadataCache adapts a Cluster that does not announce changes. Its results expire after a
-// second.
-type pollingMetadataCache struct{ Cluster }
-
-func (c pollingMetadataCache) CachedTopic(name string) (Topic, error) {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return c.Topic(ctx, name)
-}
-
-func (pollingMetadataCache) Outdated() *atomic.Bool {
-	expired := new(atomic.Bool)
-	time.AfterFunc(time.Second, func() { expired.Store(true) })
-	return expired
-}
-
-func metadataCacheFor(c Cluster) optional.MetadataCache[Topic] {
-	if cache, ok := c.(optional.MetadataCache[Topic]); ok {
-		return cache
-	}
-	return pollingMetadataCache{c}
-}
 
 // currentTopics returns the topic index, refreshing it first if the metadata has changed.
 func (p *Producer) currentTopics() *topicIndex {
@@ -74,7 +49,7 @@ func (p *Producer) refreshTopics() *topicIndex {
 		return d
 	}
 	next := *d
-	next.stale = p.metadata.Outdated() // before the lookups, so that no change is missed
+	next.stale = p.cluster.Outdated() // before the lookups, so that no change is missed
 	var sample []*topic
 	for _, t := range p.topicsByID {
 		sample = append(sample, t)
@@ -92,7 +67,7 @@ func (p *Producer) refreshTopics() *topicIndex {
 func (p *Producer) refreshAndPublish(next *topicIndex, topics ...*topic) {
 	var deleted []string
 	for _, t := range topics {
-		switch found, err := p.metadata.CachedTopic(t.name); {
+		switch found, err := p.cluster.CachedTopic(t.name); {
 		case err == nil && found.ID == t.id:
 			t.applyMetadata(p, found)
 		case err == nil || errors.Is(err, partition.UnknownTopic):
@@ -121,7 +96,7 @@ func (p *Producer) refreshAndPublish(next *topicIndex, topics ...*topic) {
 func (p *Producer) refreshTopic(t *topic) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if found, err := p.metadata.CachedTopic(t.name); err == nil && found.ID == t.id {
+	if found, err := p.cluster.CachedTopic(t.name); err == nil && found.ID == t.id {
 		t.applyMetadata(p, found)
 	}
 }
@@ -197,7 +172,7 @@ func (p *Producer) lookUpTopic(ctx context.Context, name string, wait missingTop
 	limit := p.cfg.DeliveryTimeout
 	if wait == waitRemainingDeliveryTimeout {
 		if before.err != nil {
-			if found, err := p.metadata.CachedTopic(name); err == nil {
+			if found, err := p.cluster.CachedTopic(name); err == nil {
 				return p.cacheTopic(name, found, stale)
 			}
 			return nil, before.err

@@ -29,7 +29,7 @@ func TestProducerRefreshesManyTopicsWhenTheyAreUsed(t *testing.T) {
 		const topics = 10 * topicsPerRefresh
 		c := new(lookupCountingCluster)
 		c.fakeCluster = newFakeCluster()
-		p, err := New(Config{}, c)
+		p, err := New(Config{}, asCluster(c))
 		require.NoError(t, err)
 		defer p.Close(t.Context())
 		use := func(i int) error {

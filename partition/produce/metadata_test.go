@@ -30,7 +30,7 @@ func TestProducerForgetsDeletedTopicAfterItsLastBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &topicDeletingCluster{fakeCluster: newFakeCluster()}
 		c.delay = 5 * time.Second
-		p, err := New(Config{}, c)
+		p, err := New(Config{}, asCluster(c))
 		require.NoError(t, err)
 		defer p.Close(t.Context())
 		var l resultRecorder

@@ -1,10 +1,6 @@
 package produce
 
-import (
-	"time"
-
-	"github.com/samsalog/samsa/internal/optional"
-)
+import "time"
 
 // minOutageDuration is how long a partition must refuse a batch to count as unavailable, if the metadata
 // does not say so. It exceeds the refusals during a change of leader.
@@ -31,6 +27,5 @@ func (s *refusalStreak) showsOutage(now time.Time) bool {
 // isUnavailableInMetadata reports whether the cluster's metadata shows that the partition accepts no
 // records.
 func (q *partitionQueue) isUnavailableInMetadata() bool {
-	cluster, ok := q.producer.cluster.(optional.PartitionAvailability)
-	return ok && !cluster.AcceptsRecords(q.id, q.producer.cfg.Acks)
+	return !q.producer.cluster.AcceptsRecords(q.id, q.producer.cfg.Acks)
 }

@@ -51,7 +51,17 @@ func (*outageCluster) Topic(context.Context, string) (Topic, error) {
 	return Topic{ID: partition.UUID{1}, Partitions: 2}, nil
 }
 
-func (c *outageCluster) AcceptsRecords(id partition.ID, _ partition.Acks) bool {
+// A clusterWithOutages shows the outages in its metadata.
+type clusterWithOutages struct {
+	Cluster
+	outages *outageCluster
+}
+
+func (c clusterWithOutages) AcceptsRecords(id partition.ID, _ partition.Acks) bool {
+	return c.outages.acceptsRecords(id)
+}
+
+func (c *outageCluster) acceptsRecords(id partition.ID) bool {
 	return c.outageOf(id) != noLeader
 }
 
@@ -89,7 +99,7 @@ func withOutageTrial(t *testing.T, bytesPerSecond int, initial outageKind, run f
 		tr.bytesPerSecond = bytesPerSecond
 		tr.setOutage(initial)
 		var err error
-		tr.producer, err = New(Config{Partitioner: partition.Manual, BufferBytes: outageBufferBytes}, tr.outageCluster)
+		tr.producer, err = New(Config{Partitioner: partition.Manual, BufferBytes: outageBufferBytes}, clusterWithOutages{asCluster(tr.outageCluster), tr.outageCluster})
 		require.NoError(t, err)
 		run(t, tr)
 		require.NoError(t, tr.producer.Close(t.Context()))

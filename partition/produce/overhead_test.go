@@ -66,7 +66,7 @@ func TestFullBufferOfSmallRecordsStaysNearBufferBytes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cfg := Config{BufferBytes: bufferBytes, BatchBytes: tc.batchBytes, Logger: slog.New(slog.DiscardHandler)}
-				p, err := New(cfg, newRefusingCluster())
+				p, err := New(cfg, asCluster(newRefusingCluster()))
 				require.NoError(t, err)
 				before := liveHeap()
 				ctx, cancel := context.WithCancel(t.Context())

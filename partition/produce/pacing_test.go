@@ -57,7 +57,7 @@ func TestBatchSizeAdaptsToSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowLinkCluster{bytesPerSecond: 40_000}
 		var logOutput bytes.Buffer
-		p, err := New(Config{AttemptTimeout: 3 * time.Second, Logger: slog.New(slog.NewTextHandler(&logOutput, nil))}, c)
+		p, err := New(Config{AttemptTimeout: 3 * time.Second, Logger: slog.New(slog.NewTextHandler(&logOutput, nil))}, asCluster(c))
 		require.NoError(t, err)
 		slots := make(chan struct{}, 300)
 		var failures atomic.Int64
@@ -86,7 +86,7 @@ func TestBatchSizeAdaptsToSlowLink(t *testing.T) {
 func TestRetryGetsLongerTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowLinkCluster{bytesPerSecond: 20_000}
-		p, err := New(Config{DeliveryTimeout: 2 * time.Minute, AttemptTimeout: 10 * time.Second}, c)
+		p, err := New(Config{DeliveryTimeout: 2 * time.Minute, AttemptTimeout: 10 * time.Second}, asCluster(c))
 		require.NoError(t, err)
 		begin := time.Now()
 		_, err = p.SendSync(t.Context(), &Record{Topic: "t", Value: make([]byte, 700_000)})
@@ -115,7 +115,7 @@ func TestRecordsArriveOverSlowLinks(t *testing.T) {
 		t.Run(link.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := &slowLinkCluster{bytesPerSecond: link.bytesPerSecond}
-				p, err := New(Config{}, c)
+				p, err := New(Config{}, asCluster(c))
 				require.NoError(t, err)
 				var sent, lost atomic.Int64
 				rec := &Record{Topic: "t", Value: make([]byte, 10_000)}
@@ -142,7 +142,7 @@ func TestRecordsArriveOverSlowLinks(t *testing.T) {
 func TestCallbacksCanSendWhileBufferIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowLinkCluster{bytesPerSecond: 1_000_000}
-		p, err := New(Config{}, c)
+		p, err := New(Config{}, asCluster(c))
 		require.NoError(t, err)
 		rec := Record{Topic: "t", Value: make([]byte, 10_000)}
 		var completed atomic.Int64
@@ -176,7 +176,7 @@ func (*waitingCluster) Produce(ctx context.Context, _ partition.ProduceRequest, 
 func TestCanceledSendDoesNotCountAsSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logOutput bytes.Buffer
-		p, err := New(Config{Logger: slog.New(slog.NewTextHandler(&logOutput, nil))}, &waitingCluster{})
+		p, err := New(Config{Logger: slog.New(slog.NewTextHandler(&logOutput, nil))}, asCluster(&waitingCluster{}))
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()

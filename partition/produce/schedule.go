@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/notbefore"
 )
@@ -16,10 +15,7 @@ func (p *Producer) validateSchedule(t *topic, rec *Record) error {
 	if due.IsZero() {
 		return nil
 	}
-	var cfg partition.TopicConfig
-	if cache, ok := p.cluster.(optional.TopicConfigCache); ok {
-		cfg, _ = cache.CachedTopicConfig(t.id)
-	}
+	cfg, _ := p.cluster.CachedTopicConfig(t.id)
 	if problem := scheduleProblem(time.Until(due), cfg); problem != "" {
 		return &partition.Error{Code: partition.InvalidTimestamp, Text: fmt.Sprintf("the record is due at %v, but %s", due.Format(time.RFC3339), problem)}
 	}

@@ -9,17 +9,6 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A ConditionalCluster is a [Cluster] that supports [Producer.SendIf].
-type ConditionalCluster interface {
-	// ResolveWritable returns the ID of a partition, without waiting for a missing topic. The error
-	// matches partition.TopicDeleted if topicID is neither empty nor the ID of the topic.
-	ResolveWritable(ctx context.Context, topic, topicID string, p partition.PartitionID) (partition.ID, error)
-
-	// ProduceIf is like [Cluster.Produce] for a conditional append. It reports
-	// partition.AppendAhead only from a leader that has not been deposed.
-	ProduceIf(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) (partition.ProduceIfResponse, error)
-}
-
 // A PartitionEnd is the offset that the next record of a partition gets.
 type PartitionEnd struct {
 	Topic     string
@@ -116,10 +105,7 @@ func (p *Producer) queueForEnd(ctx context.Context, end PartitionEnd, recs []Rec
 
 // checkConditionalSend has the checks that both kinds of conditional sends begin with.
 func (p *Producer) checkConditionalSend(recs []Record) error {
-	_, supported := p.cluster.(ConditionalCluster)
 	switch {
-	case !supported:
-		return errConditionalUnsupported
 	case p.closed.Load():
 		return ErrClosed
 	case p.cfg.producerIDSource() == nil:
@@ -130,11 +116,11 @@ func (p *Producer) checkConditionalSend(recs []Record) error {
 	return nil
 }
 
-// resolveQueue returns the queue for the result of [ConditionalCluster.ResolveWritable].
+// resolveQueue returns the queue for the result of [Cluster.ResolveWritable].
 func (p *Producer) resolveQueue(ctx context.Context, topic, topicID string, n partition.PartitionID) (*partitionQueue, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, p.cfg.DeliveryTimeout, ErrTimeout)
 	defer cancel()
-	id, err := p.cluster.(ConditionalCluster).ResolveWritable(ctx, topic, topicID, n)
+	id, err := p.cluster.ResolveWritable(ctx, topic, topicID, n)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +132,7 @@ func (p *Producer) queueByID(name string, id partition.ID) (*partitionQueue, err
 	topics := p.currentTopics()
 	t := p.currentTopic(name)
 	if t == nil || t.id != id.Topic || int(id.Partition) >= len(*t.queues.Load()) {
-		found, err := p.metadata.CachedTopic(name)
+		found, err := p.cluster.CachedTopic(name)
 		if err != nil {
 			return nil, err
 		}

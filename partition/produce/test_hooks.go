@@ -16,8 +16,8 @@ type testHooks struct {
 }
 
 func (p *Producer) registerTestHooks() {
-	if r := testhook.Of(p.cluster); r != nil {
-		p.testHooks.registry, p.testHooks.observer = r, testhook.ObserverOf(p.cluster)
+	if r := p.cluster.TestHooks(); r != nil {
+		p.testHooks.registry, p.testHooks.observer = r, p.cluster.TestObserver()
 		p.testHooks.unregister = r.Producers.Add(testhook.Producer{Pending: p.pendingTopics})
 	}
 }
@@ -82,15 +82,14 @@ func (q *partitionQueue) produce(ctx context.Context, req partition.ProduceReque
 	return resp, err
 }
 
-// produceIf is [partitionQueue.produce] for [ConditionalCluster.ProduceIf].
+// produceIf is [partitionQueue.produce] for [Cluster.ProduceIf].
 func (q *partitionQueue) produceIf(ctx context.Context, req partition.ProduceIfRequest, data log.Batch) (resp partition.ProduceIfResponse, err error) {
 	p := q.producer
-	cluster := p.cluster.(ConditionalCluster) // checked by SendIf
 	if p.testHooks.registry == nil {
-		return cluster.ProduceIf(ctx, req, data)
+		return p.cluster.ProduceIf(ctx, req, data)
 	}
 	fault, triggered := q.intercept(data, func() bool {
-		resp, err = cluster.ProduceIf(ctx, req, data)
+		resp, err = p.cluster.ProduceIf(ctx, req, data)
 		return err == nil && resp.Code == partition.OK && resp.Outcome == partition.AppendStored
 	})
 	if triggered {

@@ -172,7 +172,7 @@ func (a *assignment) rewindPartition(s *partitionState, rec *samsa.Record) (next
 	return next, redelivers
 }
 
-// onRevoking is the consumer's optional.DrainFunc. It starts no more attempts in the partitions, and
+// onRevoking is the consumer's OnRevoking. It starts no more attempts in the partitions, and
 // returns a function that waits for the running ones. The other partitions continue meanwhile.
 func (a *assignment) onRevoking(tps []consume.TopicPartition) (wait func()) {
 	a.mu.Lock()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
@@ -182,7 +183,12 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	consumerCfg.OnAssigned, consumerCfg.OnRevoked, consumerCfg.OnLost = r.assignment.onAssigned, r.assignment.onRevoked, r.assignment.onLost
 	m.joinedAt = time.Now()
 	routes, _ := ctx.Value(diagnostics.RoutesKey{}).(string)
-	if m.consumer, err = newAdvertisingConsumer(client, consumerCfg, crc32.Update(typeFingerprint(fn.single), crc32.IEEETable, []byte(routes))); err != nil {
+	m.consumer, err = unexported.NewHandlerConsumer(client, consumerCfg, cluster.ConsumerInternals{
+		MemberSuffix: memberSuffix(crc32.Update(typeFingerprint(fn.single), crc32.IEEETable, []byte(routes))),
+		OnRevoking:   r.assignment.onRevoking,
+		OnUnread:     r.poller.recordUnread,
+	})
+	if err != nil {
 		return fmt.Errorf("handle: %w", err)
 	}
 	engine := unexported.Consumer(m.consumer)
@@ -194,9 +200,8 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	return r.run(ctx, cancelHandlers)
 }
 
-// newAdvertisingConsumer returns a consumer whose member ID lists the features of this release, and
-// the types of its handler.
-func newAdvertisingConsumer(client *samsa.Client, cfg samsa.ConsumerConfig, fingerprint uint32) (*samsa.Consumer, error) {
-	suffix := diagnostics.MemberSuffix(diagnostics.JobControl, diagnostics.KeyState, diagnostics.GroupPause, diagnostics.TypeFeature(fingerprint))
-	return unexported.NewHandlerConsumer(client, cfg, suffix)
+// memberSuffix returns the end of a member ID, which lists the features of this release and the types
+// of its handler.
+func memberSuffix(fingerprint uint32) string {
+	return diagnostics.MemberSuffix(diagnostics.JobControl, diagnostics.KeyState, diagnostics.GroupPause, diagnostics.TypeFeature(fingerprint))
 }

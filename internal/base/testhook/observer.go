@@ -23,14 +23,6 @@ type Observer interface {
 	Lag(group, topic string) time.Duration
 }
 
-// ObserverOf returns the observer of a client's router, or nil if it has none.
-func ObserverOf(router any) Observer {
-	if r, ok := router.(interface{ TestObserver() Observer }); ok {
-		return r.TestObserver()
-	}
-	return nil
-}
-
 // A Call is a call of a handler, an iteration of a consumer's loop, or the time between two calls of Poll.
 type Call struct {
 	Group          string // empty without a group

@@ -28,15 +28,12 @@ type Registry struct {
 	faults []Fault // armed and not yet triggered, oldest first
 }
 
-// A Provider is a client's router that may have a registry.
-type Provider interface{ TestHooks() *Registry }
-
-// Of returns the registry of a client's router, or nil if it has none.
-func Of(router any) *Registry {
-	if r, ok := router.(Provider); ok {
-		return r.TestHooks()
-	}
-	return nil
+// A Provider is a client's router, which connects its producers and consumers to a test cluster.
+type Provider interface {
+	// TestHooks returns the registry of the client's test cluster, or nil.
+	TestHooks() *Registry
+	// TestObserver returns the observer of a client that a test has deployed, or nil.
+	TestObserver() Observer
 }
 
 // A Set holds the current items of one kind, such as the open producers. The zero value is empty.

@@ -18,7 +18,7 @@ var pathsAllowedToDoIO = []string{
 	"internal/base/busy", "internal/base/chans", "internal/base/fetchbudget", "internal/base/idle", "internal/base/osfile", "internal/base/parallel", "internal/base/sleep", "internal/base/sysmem", "internal/base/wallclock", // so that pure code cannot import them
 	"partition/produce", "replica/node", "replica/datadir", "replica/internal/local", "replica/internal/roles", "replica/quorum", "group/consume",
 	"partition/multiproduce", "partition/keyhistory/tracker.go", "partition/limits/meter.go",
-	"partition/acl/host.go", "partition/acl/tree.go", "group/deploy/change.go", "group/turns/unread.go", // for types of net/netip, log/slog and context
+	"partition/acl/host.go", "partition/acl/tree.go", "group/deploy/change.go", // for types of net/netip and log/slog
 	"service/internal/keystate",
 	"replica/internal/bitflip", "replica/internal/diskspace", "replica/internal/keyindex",
 	"service/internal/scheduler", "service/internal/lettercount", "service/internal/logread", "service/internal/pause", "service/internal/rename",

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/testhook"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
 )
 
@@ -189,7 +190,7 @@ func (c *candidate) join(ids topicIDs) error {
 	consumer, err := unexported.NewHandlerConsumer(c.service.client, samsa.ConsumerConfig{
 		Group: c.group, Topics: []string{c.commands}, Manual: true, SessionTimeout: sessionTimeout, Client: "job scheduler",
 		OnAssigned: c.ifFirstPartition(start), OnRevoked: c.ifFirstPartition(stop), OnLost: c.ifFirstPartition(stop),
-	}, c.service.ids.self.memberSuffix())
+	}, cluster.ConsumerInternals{MemberSuffix: c.service.ids.self.memberSuffix()})
 	if err != nil {
 		return err
 	}
