@@ -3,7 +3,6 @@ package group
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
@@ -20,13 +19,12 @@ type namedCommit struct {
 
 // withTopicNames returns the input for a commit.
 func (s *Service) withTopicNames(in Commit) Input {
-	directory, ok := s.meta.(optional.TopicDirectory)
-	if !ok || !deletesUnsubscribed(&in.Request) {
+	if !deletesUnsubscribed(&in.Request) {
 		return in
 	}
 	names := make(map[partition.UUID]string)
 	for _, p := range in.Request.Partitions {
-		if t, ok := directory.TopicByID(p.ID.Topic); ok {
+		if t, ok := s.meta.TopicByID(p.ID.Topic); ok {
 			names[t.ID] = t.Config.Name
 		}
 	}

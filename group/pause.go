@@ -1,7 +1,5 @@
 package group
 
-import "github.com/samsalog/samsa/internal/optional"
-
 // A pauseState exempts a group from expiry while an operator has paused its handlers, which may then be stopped
 // for any time.
 type pauseState struct {
@@ -18,12 +16,7 @@ func (s *Service) refreshPause(c *Coordinator, in Input) {
 			return
 		}
 	}
-	c.pause.active = s.isPaused(c.group)
-}
-
-func (s *Service) isPaused(group string) bool {
-	meta, ok := s.meta.(optional.PauseMetadata)
-	return ok && meta.IsPaused(group)
+	c.pause.active = s.meta.IsPaused(c.group)
 }
 
 // restartRetentionAfterPause gives an empty group that has just been resumed its whole retention again.

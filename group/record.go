@@ -117,14 +117,3 @@ type Topic struct {
 func (t Topic) Partition(n int) partition.ID {
 	return partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)}
 }
-
-// Metadata is the cluster metadata that a Service needs. It must be safe for concurrent use.
-type Metadata interface {
-	// Topic returns the ID and partition count of the named topic, and false if it does not exist.
-	Topic(name string) (id partition.UUID, partitions int, ok bool)
-	// Brokers returns all registered brokers.
-	Brokers() []partition.Broker
-	// CreatedAt returns the offset of the metadata entry that created a partition, and false
-	// if there is no such partition.
-	CreatedAt(id partition.ID) (log.Offset, bool)
-}

@@ -1,11 +1,11 @@
 package group
 
 import (
-	"github.com/samsalog/samsa/internal/optional"
+	"time"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"time"
 )
 
 // While a topic is being restored, a coordinator assigns none of its partitions, and makes ordinary
@@ -55,7 +55,7 @@ func (s *Service) creationOffsets(ids []partition.ID) (created []log.Offset) {
 // UnknownTopic if this broker's metadata may be behind.
 func (s *Service) checkRestoreMarks(r *offsets.RestoreRequest) partition.Code {
 	for _, p := range r.Partitions {
-		switch mark, exists := s.restoreMark(p.ID.Topic); {
+		switch mark, exists := s.meta.RestoreMark(p.ID.Topic); {
 		case !exists:
 			return partition.UnknownTopic
 		case mark != r.Mark:
@@ -65,20 +65,13 @@ func (s *Service) checkRestoreMarks(r *offsets.RestoreRequest) partition.Code {
 	return partition.OK
 }
 
-func (s *Service) restoreMark(topic partition.UUID) (mark string, exists bool) {
-	if meta, ok := s.meta.(optional.RestoreMetadata); ok {
-		return meta.RestoreMark(topic)
-	}
-	return "", true
-}
-
 func (s *Service) isRestoring(id partition.ID) bool {
-	mark, _ := s.restoreMark(id.Topic)
+	mark, _ := s.meta.RestoreMark(id.Topic)
 	return mark != ""
 }
 
 // isAssignable reports whether a topic exists and is not being restored.
 func (s *Service) isAssignable(topic partition.UUID) bool {
-	mark, exists := s.restoreMark(topic)
+	mark, exists := s.meta.RestoreMark(topic)
 	return exists && mark == ""
 }

@@ -11,11 +11,11 @@ import (
 
 	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/group/coordinator"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -33,6 +33,17 @@ type ServiceConfig struct {
 
 	// Transactions is required if the Service is to coordinate transactions, or take part in them.
 	Transactions TransactionPeers
+
+	// Meter limits the state of the coordinators. The Services of a broker share one.
+	//
+	// Nil means no limits.
+	Meter *limits.Meter
+
+	// OnShareEvents receives the events of a share group. It must not block. The context ends with the
+	// coordinator's term.
+	//
+	// Nil discards them.
+	OnShareEvents func(term context.Context, group string, e share.Events)
 }
 
 // A Service runs the coordinators of all groups and transactional IDs stored in one partition of
@@ -99,23 +110,20 @@ type callResult struct {
 }
 
 // NewService returns a Service that responds with NotCoordinator until Run is called. A broker must
-// create a new Service each time it becomes the partition's leader.
+// create a new Service each time it becomes the partition's leader. If it never runs, store and meta
+// may be nil.
 func NewService(cfg ServiceConfig, store offsets.Store, meta Metadata) *Service {
-	if placement, ok := meta.(optional.PlacementMetadata); ok && cfg.Assignor == nil {
-		cfg.Assignor = localUniform{preferredLeaders: placement.PreferredLeaders}
+	if cfg.Assignor == nil && meta != nil {
+		cfg.Assignor = localUniform{preferredLeaders: meta.PreferredLeaders}
 	}
 	cfg.Config = cfg.withDefaults()
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Service{
+	return &Service{
 		cfg: cfg, store: store, meta: meta, wakeup: make(chan struct{}, 1),
 		unavailableCode: partition.NotCoordinator, pendingCalls: map[uint64]chan callResult{},
 	}
-	if host, ok := meta.(optional.ShareMetadata); ok {
-		host.AttachShareGroups(s.stepShareGroup)
-	}
-	return s
 }
 
 // damagedReloadInterval paces the attempts to load a corrupt log, which rarely succeed.

@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -93,6 +95,12 @@ func (p *fakePeers) DeliverMarker(_ context.Context, to txn.Participant, _ log.M
 		time.Sleep(p.delay)
 	}
 	return p.err
+}
+
+func (p *fakePeers) DeliverMarkers(ctx context.Context, m txn.Markers, _ func()) error {
+	errs := make([]error, len(m.Participants))
+	parallel.ForEach(len(errs), len(errs), func(i int) { errs[i] = p.DeliverMarker(ctx, m.Participants[i], m.Marker) })
+	return errors.Join(errs...)
 }
 
 // fakeMetadata has topics, restore marks and brokers.

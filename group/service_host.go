@@ -7,16 +7,12 @@ import (
 
 	"github.com/samsalog/samsa/group/coordinator"
 	"github.com/samsalog/samsa/group/txn"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 )
 
 // newTerm returns a term that has loaded no records yet.
 func (s *Service) newTerm(ctx context.Context) *coordinatorTerm {
-	t := &coordinatorTerm{id: rand.Int64() | 1, groups: map[string]*Coordinator{}}
-	if meta, ok := s.meta.(optional.MeteredMetadata); ok {
-		t.meter = meta.Meter()
-	}
+	t := &coordinatorTerm{id: rand.Int64() | 1, groups: map[string]*Coordinator{}, meter: s.cfg.Meter}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.sequencer = coordinator.NewSequencer(termHost{s, t})
 	t.transactions = coordinator.NewTransactions(t.sequencer, coordinator.TransactionConfig{

@@ -1,14 +1,41 @@
 package group
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/delta"
 )
+
+// Metadata is the cluster metadata that a Service needs. It must be safe for concurrent use.
+type Metadata interface {
+	// Topic returns the ID and partition count of the named topic, and false if it does not exist.
+	Topic(name string) (id partition.UUID, partitions int, ok bool)
+	// TopicByID returns a topic, and false if it does not exist.
+	TopicByID(id partition.UUID) (partition.Topic, bool)
+	// Topics returns all topics.
+	Topics() []partition.Topic
+	// TopicChanges returns the changes since an earlier [delta.TopicChanges.Offset].
+	TopicChanges(after log.Offset) delta.TopicChanges
+	// RestoreMark returns the mark of a topic that is being restored, and "" for any other topic. It
+	// returns false if the topic does not exist.
+	RestoreMark(topic partition.UUID) (mark string, exists bool)
+	// PreferredLeaders returns the first replica of each partition of a topic, or nil if there is no such topic.
+	PreferredLeaders(topic string) []partition.BrokerID
+	// IsPaused reports whether an operator has paused a group of handlers.
+	IsPaused(group string) bool
+	// WhileIdle is the idle.Condition under which the broker parks its clients' polls.
+	WhileIdle() context.Context
+	// Brokers returns all registered brokers.
+	Brokers() []partition.Broker
+	// CreatedAt returns the offset of the metadata entry that created a partition, and false
+	// if there is no such partition.
+	CreatedAt(id partition.ID) (log.Offset, bool)
+}
 
 // The metadata changes with every new topic and every election, and a group may have thousands of
 // topics. So a group is stepped only for the changes that concern it, and its stored topics serve as
@@ -21,12 +48,8 @@ type metadataProgress struct {
 }
 
 // topicChanges returns the changes since an offset, which is 0 if it is unknown.
-func (s *Service) topicChanges(after log.Offset) optional.TopicChanges {
-	source, ok := s.meta.(optional.TopicChangeSource)
-	if !ok {
-		return optional.TopicChanges{}
-	}
-	changes := source.TopicChanges(after)
+func (s *Service) topicChanges(after log.Offset) delta.TopicChanges {
+	changes := s.meta.TopicChanges(after)
 	changes.Complete = changes.Complete && after > 0
 	return changes
 }
@@ -66,11 +89,11 @@ func (s *Service) refreshMetadata(t *coordinatorTerm) {
 }
 
 // isConcerned reports whether a group needs a Changed input after the given changes.
-func (s *Service) isConcerned(c *Coordinator, changes optional.TopicChanges) bool {
+func (s *Service) isConcerned(c *Coordinator, changes delta.TopicChanges) bool {
 	if !c.metadata.refreshed || c.share != nil {
 		return true
 	}
-	if paused := s.isPaused(c.group); paused != c.pause.active || paused != c.pause.wasActive {
+	if paused := s.meta.IsPaused(c.group); paused != c.pause.active || paused != c.pause.wasActive {
 		return true
 	}
 	for id, name := range changes.Names {

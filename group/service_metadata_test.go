@@ -9,21 +9,21 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/delta"
 )
 
 // changeSourceMetadata counts the lookups of topics, and lists their changes.
 type changeSourceMetadata struct {
-	topics  map[string]Topic
-	entries []optional.TopicChanges // the entry at index i has the offset i+1
+	memTopics
+	entries []delta.TopicChanges // the entry at index i has the offset i+1
 	lookups int
 }
 
 func (m *changeSourceMetadata) Topic(name string) (partition.UUID, int, bool) {
 	m.lookups++
-	t, ok := m.topics[name]
+	t, ok := m.memTopics[name]
 	return t.ID, t.Partitions, ok
 }
 
@@ -31,8 +31,8 @@ func (*changeSourceMetadata) Brokers() []partition.Broker { return nil }
 
 func (*changeSourceMetadata) CreatedAt(partition.ID) (log.Offset, bool) { return 1, true }
 
-func (m *changeSourceMetadata) TopicChanges(after log.Offset) optional.TopicChanges {
-	all := optional.TopicChanges{Offset: log.Offset(len(m.entries)), Complete: true, Names: map[partition.UUID]string{}}
+func (m *changeSourceMetadata) TopicChanges(after log.Offset) delta.TopicChanges {
+	all := delta.TopicChanges{Offset: log.Offset(len(m.entries)), Complete: true, Names: map[partition.UUID]string{}}
 	for _, e := range m.entries[after:] {
 		all.Complete = all.Complete && e.Complete
 		for id, name := range e.Names {
@@ -44,13 +44,13 @@ func (m *changeSourceMetadata) TopicChanges(after log.Offset) optional.TopicChan
 
 func (m *changeSourceMetadata) set(name string, id byte, partitions int) {
 	t := Topic{Name: name, ID: partition.UUID{id}, Partitions: partitions}
-	m.topics[name] = t
-	m.entries = append(m.entries, optional.TopicChanges{Complete: true, Names: map[partition.UUID]string{t.ID: name}})
+	m.memTopics[name] = t
+	m.entries = append(m.entries, delta.TopicChanges{Complete: true, Names: map[partition.UUID]string{t.ID: name}})
 }
 
 func TestServiceLooksUpOnlyTheTopicsThatHaveChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		meta := &changeSourceMetadata{topics: make(map[string]Topic)}
+		meta := &changeSourceMetadata{memTopics: make(map[string]Topic)}
 		names := []string{"later"}
 		for i := range byte(100) {
 			names = append(names, fmt.Sprint("tenant-", i))
@@ -70,13 +70,13 @@ func TestServiceLooksUpOnlyTheTopicsThatHaveChanged(t *testing.T) {
 			change          func()
 			lookups, target int
 		}{
-			{"election", func() { meta.entries = append(meta.entries, optional.TopicChanges{Complete: true}) }, 0, 100},
+			{"election", func() { meta.entries = append(meta.entries, delta.TopicChanges{Complete: true}) }, 0, 100},
 			{"other topic", func() { meta.set("other", 200, 1) }, 0, 100},
 			{"awaited topic", func() { meta.set("later", 201, 2) }, 1, 102},
 			{"more partitions", func() { meta.set("tenant-7", 8, 4) }, 1, 105},
 			{"deletion", func() {
-				delete(meta.topics, "tenant-7")
-				meta.entries = append(meta.entries, optional.TopicChanges{})
+				delete(meta.memTopics, "tenant-7")
+				meta.entries = append(meta.entries, delta.TopicChanges{})
 			}, 101, 101},
 		} {
 			synctest.Wait()

@@ -4,19 +4,17 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/internal/base/idle"
-	"github.com/samsalog/samsa/internal/optional"
 )
 
 // parkHeartbeat parks the delayed heartbeat with the given token, if its member is in this process and
 // has nothing to do. The poll is resumed before the member, so that its lease ends before its session.
 // It runs in a task.
 func (s *Service) parkHeartbeat(ctx context.Context, t *coordinatorTerm, c *Coordinator, r *HeartbeatRequest, token uint64) {
-	meta, ok := s.meta.(optional.IdleMetadata)
 	m := c.members[r.Member]
-	if !ok || s.currentTerm != t || m == nil || !c.mayPark(m, token) {
+	if s.currentTerm != t || m == nil || !c.mayPark(m, token) {
 		return
 	}
-	parking := idle.Park(ctx, meta.WhileIdle)
+	parking := idle.Park(ctx, s.meta.WhileIdle)
 	if parking == nil {
 		return
 	}

@@ -5,12 +5,16 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/share"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
 )
 
-// stepShareGroup is the Service's [optional.ShareStepper].
-func (s *Service) stepShareGroup(name string, term *int64, step func(time.Time, *share.Group) bool) (committed func(context.Context) bool, code partition.Code) {
+// StepShareGroup calls step with the state machine of a share group, which need not exist, and appends its records.
+//
+// If *term is 0, it is set to the ID of the coordinator's term. Any other ID fails with share.SessionLost.
+//
+// If step returns true, committed is not nil. It waits until all records up to the step's are committed, and returns
+// false if its context or the term ends first. It may be called once.
+func (s *Service) StepShareGroup(name string, term *int64, step func(time.Time, *share.Group) bool) (committed func(context.Context) bool, code partition.Code) {
 	done := make(chan struct{})
 	s.submitTask(func() {
 		defer close(done)
@@ -56,8 +60,7 @@ func (s *Service) notifyShareEvents(t *coordinatorTerm, c *Coordinator) {
 	if c.share == nil {
 		return
 	}
-	meta, ok := s.meta.(optional.ShareMetadata)
-	if e := c.share.TakeEvents(); ok && e != (share.Events{}) {
-		meta.NotifyShareEvents(t.ctx, c.group, e)
+	if e := c.share.TakeEvents(); s.cfg.OnShareEvents != nil && e != (share.Events{}) {
+		s.cfg.OnShareEvents(t.ctx, c.group, e)
 	}
 }

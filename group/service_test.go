@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/delta"
 )
 
 // memStore is an in-memory Store with configurable latency and failures.
@@ -72,7 +73,29 @@ func (s *memStore) setError(err error) {
 
 type memTopics map[string]Topic
 
-func (m memTopics) Brokers() []partition.Broker { return nil }
+// The topics have no replicas, restore marks or change log, and their broker is never idle.
+func (memTopics) Brokers() []partition.Broker                  { return nil }
+func (memTopics) PreferredLeaders(string) []partition.BrokerID { return nil }
+func (memTopics) RestoreMark(partition.UUID) (string, bool)    { return "", true }
+func (memTopics) TopicChanges(log.Offset) delta.TopicChanges   { return delta.TopicChanges{} }
+func (memTopics) IsPaused(string) bool                         { return false }
+func (memTopics) WhileIdle() context.Context                   { return nil }
+
+func (m memTopics) Topics() (all []partition.Topic) {
+	for name, t := range m {
+		all = append(all, partition.Topic{ID: t.ID, Config: partition.TopicConfig{Name: name}, Partitions: make([]*partition.State, t.Partitions)})
+	}
+	return all
+}
+
+func (m memTopics) TopicByID(id partition.UUID) (partition.Topic, bool) {
+	for _, t := range m.Topics() {
+		if t.ID == id {
+			return t, true
+		}
+	}
+	return partition.Topic{}, false
+}
 
 func (m memTopics) CreatedAt(id partition.ID) (log.Offset, bool) {
 	for _, t := range m {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/parallel"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -25,6 +24,9 @@ type TransactionPeers interface {
 	// DeliverMarker retries until a participant has committed a marker or no longer exists. It fails
 	// only if ctx ends or the broker stops.
 	DeliverMarker(ctx context.Context, to txn.Participant, m log.Marker) error
+	// DeliverMarkers is like DeliverMarker for all participants of markers that end their epoch (rule
+	// T14). For a commit, it calls readable as soon as all their readers see it.
+	DeliverMarkers(ctx context.Context, m txn.Markers, readable func()) error
 }
 
 // InitTransactions makes the sender the owner of a transactional ID.
@@ -147,8 +149,8 @@ func (s *Service) MarkTransaction(ctx context.Context, r txn.MarkRequest) txn.Re
 // transaction's coordinator. It gives up when the term ends.
 func (s *Service) deliverMarkers(t *coordinatorTerm, name string, m txn.Markers) {
 	var failed atomic.Bool
-	if peers, ok := s.cfg.Transactions.(optional.MarkerBatching); ok && m.EndsEpoch {
-		failed.Store(nil != peers.DeliverMarkers(t.ctx, m, func() {
+	if m.EndsEpoch {
+		failed.Store(nil != s.cfg.Transactions.DeliverMarkers(t.ctx, m, func() {
 			s.submitTask(func() { t.transactions.MarkersReadable(time.Now(), name, m.Marker.Serial) })
 		}))
 	} else {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/group/deploy"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -19,10 +18,6 @@ type description struct {
 
 // unstartedPartitions returns [Info.Unstarted]. It may visit all topics, so it does not run in a task.
 func (s *Service) unstartedPartitions(info *Info, dormant subscriptionSpec) (unstarted []partition.ID) {
-	directory, ok := s.meta.(optional.TopicDirectory)
-	if !ok {
-		return nil
-	}
 	if info.Began == 0 { // no member has ever joined, so its consumers choose their partitions themselves
 		return nil
 	}
@@ -40,7 +35,7 @@ func (s *Service) unstartedPartitions(info *Info, dormant subscriptionSpec) (uns
 		newAfter[c.ID.Topic] = max(newAfter[c.ID.Topic], createdAt, info.Began)
 	}
 	subscribed := make(map[partition.UUID]bool) // by the last members of a stopped group
-	for _, topic := range s.matchingTopics(directory, dormant.patterns) {
+	for _, topic := range s.matchingTopics(dormant.patterns) {
 		subscribed[topic] = true
 		newAfter[topic] = info.Began
 	}
@@ -56,7 +51,7 @@ func (s *Service) unstartedPartitions(info *Info, dormant subscriptionSpec) (uns
 		}
 	}
 	for topic, after := range newAfter {
-		t, _ := directory.TopicByID(topic)
+		t, _ := s.meta.TopicByID(topic)
 		readsAll := subscribed[topic] && hasCommits[topic] // also a partition whose commit was deleted
 		for n := range partition.PartitionID(len(t.Partitions)) {
 			id := partition.ID{Topic: topic, Partition: n}
@@ -74,7 +69,7 @@ func (s *Service) unstartedPartitions(info *Info, dormant subscriptionSpec) (uns
 }
 
 // matchingTopics returns the application's topics that one of the patterns matches.
-func (s *Service) matchingTopics(directory optional.TopicDirectory, patterns []string) (ids []partition.UUID) {
+func (s *Service) matchingTopics(patterns []string) (ids []partition.UUID) {
 	if len(patterns) == 0 {
 		return nil
 	}
@@ -83,7 +78,7 @@ func (s *Service) matchingTopics(directory optional.TopicDirectory, patterns []s
 		_, _, ok := s.meta.Topic(name)
 		return ok
 	}
-	for _, t := range directory.Topics() {
+	for _, t := range s.meta.Topics() {
 		if !matches(t.Config.Name) || topics.IsInternal(t.Config.Name) {
 			continue
 		}

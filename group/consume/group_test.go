@@ -9,11 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/stretchr/testify/require"
+	"github.com/samsalog/samsa/partition/delta"
 )
 
 // A lossyGroupCluster is a fakeCluster with a real coordinator. Requests to the coordinator, and
@@ -58,7 +60,16 @@ func (o singleTopicMetadata) Topic(name string) (partition.UUID, int, bool) {
 	return testPartitionIDInTopic(name, 0).Topic, o.partitions, name == "a"
 }
 
-func (o singleTopicMetadata) Brokers() []partition.Broker { return nil }
+func (singleTopicMetadata) TopicByID(partition.UUID) (partition.Topic, bool) {
+	return partition.Topic{}, false
+}
+func (singleTopicMetadata) Topics() []partition.Topic                    { return nil }
+func (singleTopicMetadata) TopicChanges(log.Offset) delta.TopicChanges   { return delta.TopicChanges{} }
+func (singleTopicMetadata) RestoreMark(partition.UUID) (string, bool)    { return "", true }
+func (singleTopicMetadata) PreferredLeaders(string) []partition.BrokerID { return nil }
+func (singleTopicMetadata) IsPaused(string) bool                         { return false }
+func (singleTopicMetadata) WhileIdle() context.Context                   { return nil }
+func (o singleTopicMetadata) Brokers() []partition.Broker                { return nil }
 
 func (o singleTopicMetadata) CreatedAt(partition.ID) (log.Offset, bool) { return 0, true }
 

@@ -10,20 +10,21 @@ import (
 	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/internal/broker/sharegroup"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/delta"
 	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/node"
 )
 
-// MetadataSource is the broker metadata that the group coordinators read. CreatedAt is documented
-// at [group.Metadata], RestoreMark and ConfirmLeader at [node.Node], and the others at cluster.View.
+// MetadataSource is the broker metadata that the group coordinators read. CreatedAt and TopicChanges
+// are documented at [group.Metadata], RestoreMark and ConfirmLeader at [node.Node], and the others at cluster.View.
 type MetadataSource interface {
-	optional.TopicDirectory
+	Topics() []partition.Topic
+	TopicByID(id partition.UUID) (partition.Topic, bool)
 	Topic(name string) (partition.Topic, bool)
 	Brokers() []partition.Broker
 	CreatedAt(id partition.ID) (log.Offset, bool)
@@ -32,7 +33,7 @@ type MetadataSource interface {
 	InTouch() bool
 	WhileIdle() context.Context
 	Changed() (log.Offset, <-chan struct{})
-	optional.TopicChangeSource
+	TopicChanges(after log.Offset) delta.TopicChanges
 }
 
 // Coordinators manages the group coordinators of one broker: one [group.Service] for each partition
@@ -59,8 +60,7 @@ type coordinator struct {
 	cancel  context.CancelFunc
 	service *group.Service
 
-	confirmLeader  func(context.Context) (wait func() partition.Code)
-	stepShareGroup optional.ShareStepper
+	confirmLeader func(context.Context) (wait func() partition.Code)
 }
 
 // NewCoordinators returns an empty set of coordinators. assignors are the application's custom
@@ -101,9 +101,11 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
 	config.Transactions = transactionPeers{c.peers, c, id.Partition}
+	config.Meter = c.meter
+	config.OnShareEvents = c.shareGroups.Notify
 	k := &coordinator{epoch: leaderLog.Epoch(), cancel: cancel}
 	k.confirmLeader = func(ctx context.Context) func() partition.Code { return c.metadata.ConfirmLeader(ctx, id, k.epoch) }
-	k.service = group.NewService(config, leaderLog, shareMetadata{groupMetadata{c.metadata, c.meter}, c, k})
+	k.service = group.NewService(config, leaderLog, groupMetadata{c.metadata})
 	k.service.OnEmptyGroup(c.onEmptyGroup)
 	c.services[id.Partition] = k
 	c.running.Go(func() { _ = k.service.Run(ctx) }) // Run only fails because ctx is done
@@ -248,26 +250,13 @@ func (c *Coordinators) List(ctx context.Context, req group.ListRequest) group.Li
 }
 
 // groupMetadata adapts a [MetadataSource] to [group.Metadata].
-type groupMetadata struct {
-	MetadataSource
-	meter *limits.Meter
-}
-
-var (
-	_ optional.RestoreMetadata   = groupMetadata{}
-	_ optional.TopicDirectory    = groupMetadata{}
-	_ optional.IdleMetadata      = groupMetadata{}
-	_ optional.TopicChangeSource = groupMetadata{}
-	_ optional.PauseMetadata     = groupMetadata{}
-	_ optional.PlacementMetadata = groupMetadata{}
-)
+type groupMetadata struct{ MetadataSource }
 
 func (m groupMetadata) Topic(name string) (partition.UUID, int, bool) {
 	found, ok := m.MetadataSource.Topic(name)
 	return found.ID, len(found.Partitions), ok
 }
 
-// PreferredLeaders implements [optional.PlacementMetadata].
 func (m groupMetadata) PreferredLeaders(topic string) (leaders []partition.BrokerID) {
 	found, _ := m.MetadataSource.Topic(topic)
 	for i := range found.Partitions {

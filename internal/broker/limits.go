@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/replica/control"
@@ -52,7 +51,3 @@ func (s *Server) Limits() []limits.Status {
 	load := limits.LoadOf(s.metadataView.Topics()...)
 	return s.cfg.Groups.meter.Statuses(load.Used(s.cfg.ID))
 }
-
-var _ optional.MeteredMetadata = groupMetadata{}
-
-func (m groupMetadata) Meter() *limits.Meter { return m.meter }

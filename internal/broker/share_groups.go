@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group/share"
-	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/internal/broker/sharegroup"
 )
 
 // ShareGroup handles a heartbeat or an admin request of a share group.
@@ -18,24 +18,9 @@ func (c *Coordinators) ShareFetch(ctx context.Context, req share.FetchRequest, _
 }
 
 // shareStepper returns the coordinator of a share group, or nil if that is another broker.
-func (c *Coordinators) shareStepper(name string) optional.ShareStepper {
+func (c *Coordinators) shareStepper(name string) sharegroup.Stepper {
 	if k := c.coordinatorOf(name); k != nil {
-		return k.stepShareGroup
+		return k.service.StepShareGroup
 	}
 	return nil
-}
-
-// shareMetadata connects one coordinator to the broker's share groups.
-type shareMetadata struct {
-	groupMetadata
-	all *Coordinators
-	own *coordinator
-}
-
-var _ optional.ShareMetadata = shareMetadata{}
-
-func (m shareMetadata) AttachShareGroups(step optional.ShareStepper) { m.own.stepShareGroup = step }
-
-func (m shareMetadata) NotifyShareEvents(term context.Context, group string, e share.Events) {
-	m.all.shareGroups.Notify(term, group, e)
 }

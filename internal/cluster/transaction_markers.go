@@ -27,7 +27,7 @@ func (r *Router) DeliverMarker(ctx context.Context, to txn.Participant, m log.Ma
 	return r.deliverMarker(ctx, txn.MarkRequest{Participant: to, Marker: m})
 }
 
-// DeliverMarkers implements optional.MarkerBatching. Each leader gets one request for all its partitions,
+// DeliverMarkers implements [group.TransactionPeers]. Each leader gets one request for all its partitions,
 // and for a commit a second one, which waits until the markers are committed.
 func (r *Router) DeliverMarkers(ctx context.Context, m txn.Markers, readable func()) error {
 	requests := r.markRequestsByLeader(m)
