@@ -11,6 +11,7 @@ import (
 
 // A commitCall is a call of Commit with records.
 type commitCall struct {
+	ctx      context.Context
 	commits  []pendingCommit
 	isShared bool // another call's request has carried its positions
 }
@@ -18,7 +19,7 @@ type commitCall struct {
 // commitShared commits the given positions, together with those of the calls that wait behind it. Only
 // its own positions decide the result.
 func (c *Consumer) commitShared(ctx context.Context, commits []pendingCommit) error {
-	call := &commitCall{commits: commits}
+	call := &commitCall{ctx: ctx, commits: commits}
 	c.mu.Lock()
 	c.commitCalls = append(c.commitCalls, call)
 	c.mu.Unlock()
@@ -77,7 +78,7 @@ func (c *Consumer) addWaitingCommits(sender *commitCall, commits []pendingCommit
 		listed[pc.partition] = true
 	}
 	for _, call := range c.commitCalls {
-		if call == sender {
+		if call == sender || call.ctx.Err() != nil { // a call that has ended may still be listed
 			continue
 		}
 		waiting, _ := c.remainingCommits(call) // a call with a lost partition fails by itself
