@@ -5,15 +5,11 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/txn"
-	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 )
 
 // This file serves the requests of rule T19 of package txn.
-
-var _ optional.VerdictChecker = (*cluster.Router)(nil)
 
 func authorizeCommittedEnd(_ context.Context, a *authorizer, req protocol.CommittedEndRequest) authorizationDecision[protocol.CommittedEndResponse] {
 	code, _ := a.checkPermissionByTopicID(opRead, req.ID.Topic)

@@ -63,7 +63,7 @@ func (n *Network) Close() {
 }
 
 // NodePeers returns the adapter through which the replica node calls other brokers.
-func (n *Network) NodePeers() node.DirectPeers { return nodePeers{n} }
+func (n *Network) NodePeers() node.Peers { return nodePeers{n} }
 
 // QuorumPeers returns the adapter through which the quorum calls other brokers.
 func (n *Network) QuorumPeers() quorum.Peers { return quorumPeers{n} }
@@ -119,7 +119,7 @@ func (p nodePeers) Call(ctx context.Context, addr string, m node.Message) (node.
 	return node.Message{Kind: m.Kind, Head: f.Head, Data: f.Data}, err
 }
 
-// Direct implements [node.DirectPeers].
+// Direct implements [node.Peers].
 func (p nodePeers) Direct(addr string) bool {
 	return p.link != nil && transport.Direct(p.link, transport.Addr(addr))
 }

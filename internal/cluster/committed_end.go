@@ -40,7 +40,7 @@ func (r *Router) CommittedEnd(ctx context.Context, id partition.ID, info partiti
 	}
 }
 
-// CheckVerdict implements optional.VerdictChecker.
+// CheckVerdict implements node.TransactionCoordinators.
 func (r *Router) CheckVerdict(ctx context.Context, req txn.VerdictRequest) (txn.VerdictResponse, error) {
 	return invokeCoordinatorOf(ctx, r, protocol.CheckVerdict, req, func(partitions int) partition.PartitionID {
 		return txn.PartitionOfProducer(req.Producer.ID, partitions)

@@ -10,6 +10,16 @@ import (
 // An attemptWait is the result of [ProducerRouter.StartAttempt].
 type attemptWait = func(context.Context) (partition.ProduceResponse, error)
 
+// A BufferedAppender is a broker that can append some batches to memory. Its methods never wait.
+type BufferedAppender interface {
+	// BuffersAppends reports whether TryProduce is likely to succeed for a partition.
+	BuffersAppends(id partition.ID) bool
+	// TryProduce is one attempt to append a batch, which it does not retain. If wait is nil, nothing was
+	// written. Otherwise the caller must call wait once, which returns the code of resp, or TimedOut when
+	// its context ends. Until then, notify is called as soon as wait would not block. It must not block.
+	TryProduce(req partition.ProduceRequest, batch log.Batch, notify func()) (resp partition.ProduceResponse, wait func(context.Context) partition.Code)
+}
+
 // CanStartAttempt implements [produce.DispatchCluster].
 func (r *ProducerRouter) CanStartAttempt(id partition.ID) bool {
 	st, ok := r.View.State(id)

@@ -14,7 +14,6 @@ import (
 	"github.com/samsalog/samsa/internal/base/span"
 	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/internal/base/wallclock"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -52,7 +51,7 @@ type Router struct {
 	// AppendLocallyIf is the conditional form of AppendLocally, and may be nil.
 	AppendLocallyIf func(context.Context, partition.ProduceIfRequest, log.Batch) partition.ProduceIfResponse
 	// BufferLocally is the form of AppendLocally that never waits, and may be nil.
-	BufferLocally optional.BufferedAppender
+	BufferLocally BufferedAppender
 	// CompactLocally compacts that broker's replica of a partition at once, for package samsatest.
 	CompactLocally func(ctx context.Context, id partition.ID, upTo log.Offset, after time.Duration) error
 	// Clock is that broker's wall clock, or nil for a dialled client.

@@ -21,6 +21,8 @@ type View interface {
 	Cluster() partition.UUID
 	// Image returns a consistent image of all the metadata.
 	Image() partition.Image
+	// ImageWithTopic is like Image, but omits everything about the other topics.
+	ImageWithTopic(name string) partition.Image
 	// MetadataLevel returns the feature level of the metadata.
 	MetadataLevel() int32
 
@@ -50,10 +52,7 @@ func (r *Router) Image() partition.Image { return r.View.Image() }
 // ImageWithTopic is like [Router.Image], but may omit everything about the other topics. A caller
 // that runs at each change of the metadata uses it, so that its cost does not grow with them.
 func (r *Router) ImageWithTopic(name string) partition.Image {
-	if v, ok := r.View.(interface{ ImageWithTopic(string) partition.Image }); ok {
-		return v.ImageWithTopic(name)
-	}
-	return r.View.Image()
+	return r.View.ImageWithTopic(name)
 }
 
 // Resize returns the cluster's most recent resize.

@@ -23,7 +23,7 @@ const (
 
 // An Appender is the broker's node.
 type Appender interface {
-	// TryProduce never waits; see optional.BufferedAppender.
+	// TryProduce never waits; see cluster.BufferedAppender.
 	TryProduce(req partition.ProduceRequest, batch log.Batch, notify func()) (resp partition.ProduceResponse, wait func(context.Context) partition.Code)
 	// Produce returns soon after ctx ends, and does not retain the batch.
 	Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) partition.ProduceResponse

@@ -11,8 +11,8 @@ import (
 
 // updateAddressBook must follow each change of the table. The caller must hold c.mu.
 func (c *sharedNodeState) updateAddressBook() {
-	q, ok := c.quorum.(extendedQuorum)
-	c.addresses.Applied(c.table.Brokers(), ok && q.HasMoved())
+	hasMoved := c.quorum != nil && c.quorum.HasMoved() // nil before Attach
+	c.addresses.Applied(c.table.Brokers(), hasMoved)
 }
 
 // holdUnfencing returns a request as the controller gets it. A heartbeat confirms its sender's address,

@@ -134,6 +134,15 @@ func (v fakeVoter) Status() quorum.Status {
 func (v fakeVoter) Gone(partition.BrokerID) {}
 
 func (v fakeVoter) StepAside(context.Context) {}
+func (v fakeVoter) StepDown(context.Context)  {}
+func (v fakeVoter) ExpectEntry(log.Offset)    {}
+func (v fakeVoter) HasMoved() bool            { return false }
+func (v fakeVoter) Age() time.Duration        { return 0 }
+
+func (v fakeVoter) CommitBound() (term log.Epoch, lastEntry log.Offset) {
+	status := v.Status()
+	return status.Term, status.Commit
+}
 
 func (v fakeVoter) ChangeVoters(context.Context, quorum.Change) (log.Offset, error) {
 	return 0, quorum.ErrBadChange

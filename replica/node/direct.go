@@ -25,21 +25,10 @@ import (
 // A plain write may hang too. So if the leader has a disk, a worker acts for the producer; see
 // appendJob. The producer itself writes only to followers in memory.
 
-// DirectPeers is implemented by [Peers] that can tell when a call to an address is only a function
-// call within this process. The node may then bypass Call.
-type DirectPeers interface {
-	Peers
-	Direct(addr string) bool
-}
-
 // isInProcessPeer reports whether a broker is currently reachable by a function call.
 func (c *sharedNodeState) isInProcessPeer(id partition.BrokerID) bool {
-	p, ok := c.peers.(DirectPeers)
-	if !ok {
-		return false
-	}
 	b, ok := c.Broker(id)
-	return ok && p.Direct(b.Addr)
+	return ok && c.peers.Direct(b.Addr)
 }
 
 // inProcessReplicator lets the goroutine that appended a batch also replicate it to followers in

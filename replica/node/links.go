@@ -90,8 +90,8 @@ func (c *sharedNodeState) recordHeartbeatResponse(resp control.HeartbeatResponse
 	now := time.Now()
 	progress := connectivity.MetadataProgress{Controller: c.quorum.Status().Leader, Committed: resp.Offset, IsFenced: resp.Fenced}
 	progress.Applied, _ = c.Changed()
-	if q, ok := c.quorum.(extendedQuorum); ok && progress.Applied < progress.Committed {
-		q.ExpectEntry(progress.Committed)
+	if progress.Applied < progress.Committed {
+		c.quorum.ExpectEntry(progress.Committed)
 	}
 	c.links.mu.Lock()
 	defer c.links.mu.Unlock()
@@ -228,7 +228,7 @@ func (d *controllerRunner) stepDownIfCutOff(ctx context.Context) {
 	d.mu.RLock()
 	isCutOff := d.controller.ShouldStepDown(time.Now(), voters)
 	d.mu.RUnlock()
-	if q, ok := d.quorum.(extendedQuorum); ok && isCutOff {
-		q.StepDown(ctx)
+	if isCutOff {
+		d.quorum.StepDown(ctx)
 	}
 }

@@ -43,6 +43,9 @@ type Message struct {
 // Peers sends requests to other brokers by address. It must be safe for concurrent use.
 type Peers interface {
 	Call(ctx context.Context, addr string, m Message) (Message, error)
+	// Direct reports whether a call to addr is only a function call within this process. The node
+	// may then bypass Call.
+	Direct(addr string) bool
 }
 
 // newMessage returns a message with an encoded head and no data.

@@ -121,12 +121,8 @@ func (c *sharedNodeState) answerPoll(poll leadership.Poll) leadership.Response {
 }
 
 func (c *sharedNodeState) ownVote() leadership.Vote {
-	status := c.quorum.Status()
-	vote := leadership.Vote{Term: status.Term, LastEntry: status.Commit}
-	vote.IsVoter = isVoter(status)
-	if q, ok := c.quorum.(extendedQuorum); ok {
-		vote.Term, vote.LastEntry = q.CommitBound()
-	}
+	vote := leadership.Vote{IsVoter: isVoter(c.quorum.Status())}
+	vote.Term, vote.LastEntry = c.quorum.CommitBound()
 	return vote
 }
 

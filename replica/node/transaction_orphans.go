@@ -8,7 +8,6 @@ import (
 
 	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/local"
@@ -43,8 +42,7 @@ func (c *orphanCheck) next(now time.Time) time.Time {
 
 // runOrphanCheckLoop asks the coordinators about the transactions that stay open (rules T9 and T13).
 func (n *Node) runOrphanCheckLoop() {
-	resolver, ok := n.transactionCoordinators.(optional.OrphanResolver)
-	if !ok {
+	if n.transactionCoordinators == nil {
 		return
 	}
 	var running sync.WaitGroup
@@ -71,7 +69,7 @@ func (n *Node) runOrphanCheckLoop() {
 				if c == nil || !c.next(now).After(now) {
 					c = &orphanCheck{sentAt: now}
 					running.Go(func() {
-						c.joined = n.abortIfOrphaned(resolver, r, role, t)
+						c.joined = n.abortIfOrphaned(r, role, t)
 						c.done.Store(true)
 					})
 				}
@@ -84,10 +82,10 @@ func (n *Node) runOrphanCheckLoop() {
 
 // abortIfOrphaned aborts a leader's open transaction if no marker is owed for it. It reports whether the
 // coordinator has the partition as a participant.
-func (n *Node) abortIfOrphaned(resolver optional.OrphanResolver, r *Replica, role *local.Role, t log.ProducerTransaction) (joined bool) {
+func (n *Node) abortIfOrphaned(r *Replica, role *local.Role, t log.ProducerTransaction) (joined bool) {
 	ctx, cancel := context.WithTimeout(n.ctx, coordinatorTimeout)
 	defer cancel()
-	resp, err := resolver.ResolveOrphan(ctx, r.OrphanRequest(time.Now(), t))
+	resp, err := n.transactionCoordinators.ResolveOrphan(ctx, r.OrphanRequest(time.Now(), t))
 	if err != nil || resp.Code != partition.OK {
 		return false
 	}

@@ -51,6 +51,11 @@ func (c *fakeCoordinator) ResolveTransaction(context.Context, txn.ResolveRequest
 	panic("a leader must send an OrphanRequest")
 }
 
+// CheckVerdict rules out no commit.
+func (c *fakeCoordinator) CheckVerdict(context.Context, txn.VerdictRequest) (txn.VerdictResponse, error) {
+	return txn.VerdictResponse{Committing: true}, nil
+}
+
 func (c *fakeCoordinator) ResolveOrphan(_ context.Context, req txn.OrphanRequest) (txn.ResolveResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,7 +9,6 @@ import (
 	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/base/sleep"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/local"
@@ -238,12 +237,11 @@ func (r *Replica) isStillOpen(t log.ProducerTransaction) bool {
 // mayBeCommitting returns false only if the transaction's coordinator has confirmed that it owes no
 // commit marker.
 func (n *Node) mayBeCommitting(ctx context.Context, t log.ProducerTransaction) bool {
-	coordinators, ok := n.transactionCoordinators.(optional.VerdictChecker)
-	if !ok {
+	if n.transactionCoordinators == nil {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, txn.MaxWait)
 	defer cancel()
-	resp, err := coordinators.CheckVerdict(ctx, txn.VerdictRequest{Producer: txn.Identity{ID: t.ProducerID, Epoch: t.ProducerEpoch}})
+	resp, err := n.transactionCoordinators.CheckVerdict(ctx, txn.VerdictRequest{Producer: txn.Identity{ID: t.ProducerID, Epoch: t.ProducerEpoch}})
 	return err != nil || resp.Code != partition.OK || resp.Committing
 }

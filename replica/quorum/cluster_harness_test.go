@@ -247,4 +247,6 @@ func (f applyFunc) Apply(index log.Offset, data []byte) { f(index, data) }
 
 func (f applyFunc) Snapshot() ([]byte, error) { return nil, errors.New("no snapshots here") }
 
-func (f applyFunc) Restore(log.Offset, []byte) error { return errors.New("no snapshots here") }
+func (f applyFunc) TracksDeletions() bool                   { return false }
+func (f applyFunc) RestoreOwn(i log.Offset, s []byte) error { return f.Restore(i, s) }
+func (f applyFunc) Restore(log.Offset, []byte) error        { return errors.New("no snapshots here") }

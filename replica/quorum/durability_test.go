@@ -39,7 +39,9 @@ func (w *recordingEngineHost) Snapshot() ([]byte, error) {
 	return []byte(fmt.Sprint(len(w.appliedIndexes))), nil
 }
 
-func (w *recordingEngineHost) Restore(log.Offset, []byte) error { return nil }
+func (w *recordingEngineHost) TracksDeletions() bool               { return false }
+func (w *recordingEngineHost) RestoreOwn(log.Offset, []byte) error { return nil }
+func (w *recordingEngineHost) Restore(log.Offset, []byte) error    { return nil }
 
 func (w *recordingEngineHost) Decided(Token, log.Offset, error) {}
 

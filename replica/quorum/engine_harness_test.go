@@ -42,9 +42,10 @@ type simBroker struct {
 	sim                  *engineSim
 	cfg                  Config
 	disk                 *logtest.Disk
-	engine               *Engine        // nil while the broker is down
-	reconciler           *simReconciler // nil unless the engine takes early snapshots
-	wakeTimerGeneration  int            // generation of the latest Wake timer; older timers are ignored
+	engine               *Engine // nil while the broker is down
+	tracksDeletions      bool    // the engine takes early snapshots
+	ownRestores          int
+	wakeTimerGeneration  int // generation of the latest Wake timer; older timers are ignored
 	appliedEntries       []string
 	snapshotRestoreCount int // snapshots restored since the last start
 	requestResults       map[Token]error
@@ -158,9 +159,6 @@ func (h *simBroker) start() {
 	engine, err := OpenEngine(h.cfg, h)
 	require.NoError(h.sim.t, err)
 	h.engine = engine
-	if h.reconciler != nil {
-		engine.reconciler = h.reconciler
-	}
 	h.feedInputAndDrainWork(func() { engine.Begin() })
 	h.scheduleTick(engine)
 }

@@ -22,6 +22,14 @@ type Applier interface {
 	// Restore replaces the whole state with the result of a Snapshot call that was made after the
 	// entry at index. An error permanently stops this broker's engine.
 	Restore(index log.Offset, state []byte) error
+
+	// RestoreOwn replaces Restore for a snapshot that this broker has taken itself.
+	RestoreOwn(index log.Offset, state []byte) error
+
+	// TracksDeletions reports whether a snapshot shows which topics were deleted. The applier removes
+	// their files, and must keep those of topics that the voters have lost. If only the entries
+	// distinguish the two, the engine takes no early snapshots.
+	TracksDeletions() bool
 }
 
 // A Host provides an [Engine] with its state machine, transport and timer. The engine calls it

@@ -250,7 +250,6 @@ func Open(cfg Config, peers Peers, applier Applier) (*Quorum, error) {
 	if err != nil {
 		return nil, err
 	}
-	engine.reconciler, _ = applier.(reconcilingApplier)
 	r.engine, q.runner = engine, r
 	r.mayFound = engine.storage.state.Cluster == partition.UUID{}
 	q.foundedAt = engine.storage.readFoundingTime()

@@ -48,9 +48,8 @@ func runRandomFaults(t *testing.T, seed uint64) (trace uint64) {
 	r.addObserver(3)
 	r.setSnapshotLimits(int64(200+r.rng.IntN(2000)), r.rng.IntN(20)+1)
 	for _, h := range r.brokers {
-		if h.cfg.RepairFiles = true; r.rng.IntN(2) == 0 {
-			h.reconciler = &simReconciler{simBroker: h}
-		}
+		h.cfg.RepairFiles = true
+		h.tracksDeletions = r.rng.IntN(2) == 0
 	}
 	r.afterEvent = r.checkInvariants
 	r.startAll()

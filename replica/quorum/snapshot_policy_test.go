@@ -11,25 +11,15 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A simReconciler makes a simBroker a reconcilingApplier.
-type simReconciler struct {
-	*simBroker
-	tracking    bool
-	ownRestores int
-}
+func (h *simBroker) TracksDeletions() bool { return h.tracksDeletions }
 
-func (r *simReconciler) TracksDeletions() bool { return r.tracking }
-
-func (r *simReconciler) RestoreOwn(index log.Offset, state []byte) error {
-	r.ownRestores++
-	return r.Restore(index, state)
+func (h *simBroker) RestoreOwn(index log.Offset, state []byte) error {
+	h.ownRestores++
+	return h.Restore(index, state)
 }
 
 func TestEarlySnapshotWaitsUntilDeletionsAreTrackedAndIsRestoredAsOwn(t *testing.T) {
 	r := newEngineSim(t, 1, 3)
-	for _, h := range r.brokers {
-		h.reconciler = &simReconciler{simBroker: h}
-	}
 	r.startAll()
 	leader := r.awaitLeader(time.Minute)
 	r.awaitConvergence(time.Minute)
@@ -38,7 +28,7 @@ func TestEarlySnapshotWaitsUntilDeletionsAreTrackedAndIsRestoredAsOwn(t *testing
 	r.proposeUntilCommitted(strings.Repeat("x", minEarlySnapshotBytes))
 	require.Zero(t, leader.engine.storage.snap.index)
 
-	leader.reconciler.tracking = true
+	leader.tracksDeletions = true
 	r.proposeUntilCommitted("y")
 	require.Len(t, leader.engine.storage.entries, 1)
 
@@ -49,17 +39,18 @@ func TestEarlySnapshotWaitsUntilDeletionsAreTrackedAndIsRestoredAsOwn(t *testing
 		h.crash(true)
 		h.start()
 		require.Equal(t, 1, h.snapshotRestoreCount)
-		require.Equal(t, h == leader, h.reconciler.ownRestores > 0)
+		require.Equal(t, h == leader, h.ownRestores > 0)
 	}
 }
 
 func TestEntriesToKeepDependsOnWhoMayNeedThem(t *testing.T) {
-	e := &Engine{cfg: Config{}.withDefaults(), storage: new(storage), reconciler: new(simReconciler)}
+	e := &Engine{cfg: Config{}.withDefaults(), storage: new(storage), host: new(simBroker)}
 	for i := range uint64(300) {
 		e.storage.entries = append(e.storage.entries, newEntry(i+1, 1, strings.Repeat("x", 1000))) // an entrySize of 1 KiB
 	}
 	require.Equal(t, e.cfg.KeepEntries, e.entriesToKeep(), "only the entries show which topics were deleted")
-	e.reconciler, e.registeredBrokers = &simReconciler{tracking: true}, []partition.Broker{{ID: 1}}
+	e.host = &simBroker{tracksDeletions: true}
+	e.registeredBrokers = []partition.Broker{{ID: 1}}
 	require.Zero(t, e.entriesToKeep())
 	e.registeredBrokers = []partition.Broker{{ID: 1}, {ID: 2, Fenced: true}, {ID: 3}}
 	require.Equal(t, 16, e.entriesToKeep())

@@ -87,8 +87,8 @@ func (e *Engine) restoreSnapshot(snap snapshot) {
 	e.appliedIndex, e.appliedTerm = snap.index, snap.term
 	e.bytesSinceSnapshot, e.bytesAtFailedSnapshot = 0, 0
 	restore := e.host.Restore
-	if e.reconciler != nil && e.storage.hasOwnSnapshot() {
-		restore = e.reconciler.RestoreOwn
+	if e.storage.hasOwnSnapshot() {
+		restore = e.host.RestoreOwn
 	}
 	e.restoreStateMachine(snap, restore)
 	e.refreshRegisteredBrokers()

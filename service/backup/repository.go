@@ -9,7 +9,6 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/internal/base/sleep"
-	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 
@@ -64,7 +63,7 @@ func (r repository) delete(ctx context.Context, name string) error {
 
 // checkDeletion fails if the store knows that it keeps deleted objects, as a versioned bucket of package s3 may.
 func (r repository) checkDeletion(ctx context.Context) error {
-	store, ok := r.store.(optional.DeletionChecker)
+	store, ok := r.store.(DeletionChecker)
 	if !ok {
 		return nil
 	}

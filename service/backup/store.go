@@ -38,3 +38,10 @@ type Object struct {
 	Name string // including the directory
 	Size int64
 }
+
+// A DeletionChecker is a [Store] that may keep deleted objects, as a versioned bucket does. The method
+// is optional.
+type DeletionChecker interface {
+	// CheckDeletion fails if the store knows that it keeps them.
+	CheckDeletion(context.Context) error
+}

@@ -21,7 +21,7 @@ var layers = []struct{ name, folders string }{
 	{"API", "samsa"},
 	{"assembly", "internal/broker internal/cluster internal/protocol internal/transactor"},
 	{"runtime", "replica/{datadir,node,quorum} replica/internal/{local,member,replicatest,roles} partition/{multiproduce,produce} group/consume"},
-	{"rules", "partition replica group offsets internal/{grant,optional}"},
+	{"rules", "partition replica group offsets internal/grant"},
 	{"base", "log transport internal/base"},
 }
 

@@ -20,28 +20,17 @@ type Appended struct {
 	Known      bool // the batch is a duplicate of an earlier attempt, so nothing was appended
 }
 
-// A spaceChecker is a [Host] that may deny a producer's batch disk space that the log would grant. A claim
-// lasts until the batch has been appended.
-type spaceChecker interface {
-	ClaimSpace(p *Producer, b log.Batch) (claimed int, err error)
-	ReleaseSpace(claimed int)
-}
-
 // ErrFollowerFull means that a leader refuses a batch for lack of space on a follower.
 var ErrFollowerFull = errors.New("the disk of a follower is full")
 
 // withSpace calls write, unless the host denies b, the batch of p, the disk space.
 func (c *Replica) withSpace(p *Producer, b log.Batch, write func() error) error {
-	h, ok := c.host.(spaceChecker)
-	if !ok {
-		return write()
-	}
-	claimed, err := h.ClaimSpace(p, b)
+	claimed, err := c.host.ClaimSpace(p, b)
 	if err != nil {
 		return err
 	}
 	if claimed > 0 {
-		defer h.ReleaseSpace(claimed)
+		defer c.host.ReleaseSpace(claimed)
 	}
 	return write()
 }

@@ -21,17 +21,9 @@ import (
 // So after a crash at any point, the label is cleared if the cluster relies on the replica, and only
 // if the replica has caught up.
 
-// A catchUpReporter is a [Host] that can take step 2. With any other host, the replica joins the ISR
-// first, and clears its label in step 4.
-type catchUpReporter interface {
-	// CaughtUp requests a call of [Replica.ClearBehind].
-	CaughtUp()
-}
-
 // labelState is a replica's progress through those steps.
 type labelState struct {
-	reporter catchUpReporter // nil if the host is none
-	lock     chan struct{}   // semaphore: held while the label is written, which the owner does too
+	lock chan struct{} // semaphore: held while the label is written, which the owner does too
 
 	// Only the owner may access these fields.
 	flushPending bool       // the leader has confirmed the log, which is not durable yet
@@ -45,7 +37,6 @@ type labelState struct {
 }
 
 func (c *Replica) initLabel(l datadir.Label) {
-	c.label.reporter, _ = c.host.(catchUpReporter)
 	c.label.lock = make(chan struct{}, 1)
 	c.cachePartitionLabelFields(l)
 }
@@ -63,9 +54,6 @@ func (c *Replica) cachePartitionLabelFields(l datadir.Label) {
 func (c *Replica) lockLabel()   { c.label.lock <- struct{}{} }
 func (c *Replica) unlockLabel() { <-c.label.lock }
 
-// reportsBehind returns the value of [replica.FetchPartition.Behind].
-func (c *Replica) reportsBehind() bool { return c.label.reporter != nil && c.Behind.Load() }
-
 // labelAsBehind is called before the log is reset, which voids any confirmation.
 func (c *Replica) labelAsBehind() error {
 	c.lockLabel()
@@ -79,7 +67,7 @@ func (c *Replica) labelAsBehind() error {
 
 // handleCatchUpConfirmation begins step 2.
 func (c *Replica) handleCatchUpConfirmation() {
-	if !c.reportsBehind() {
+	if !c.Behind.Load() {
 		return
 	}
 	c.label.flushPending = true
@@ -97,7 +85,7 @@ func (c *Replica) reportCatchUpIfDurable() {
 	}
 	c.label.flushPending = false
 	c.label.caughtUp.Store(true)
-	c.label.reporter.CaughtUp()
+	c.host.CaughtUp()
 }
 
 // ClearBehind durably clears Behind in the label if the replica has caught up, and notifies the leader.

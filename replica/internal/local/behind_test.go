@@ -17,10 +17,6 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-type catchUpHost struct{ *recordingHost }
-
-func (h catchUpHost) CaughtUp() { h.recordCall("caught up") }
-
 // A rebuiltReplica is behind, has a quarantined segment, and follows broker 2 from outside the ISR.
 type rebuiltReplica struct {
 	*Replica
@@ -46,7 +42,7 @@ func (r *rebuiltReplica) restart() {
 	found := datadir.Found{Label: r.storedLabel(), Path: r.Path, Log: r.Log}
 	cfg := r.cfg
 	r.Replica = new(Replica)
-	r.Init(cfg, catchUpHost{r.host}, found)
+	r.Init(cfg, r.host, found)
 	r.follow(1)
 }
 
@@ -261,14 +257,4 @@ func TestISREntryClearsBehindWithoutConfirmation(t *testing.T) {
 	require.False(t, r.storedLabel().Behind)
 	require.False(t, r.nextFetch().Behind)
 	require.False(t, r.hasQuarantinedSegment())
-}
-
-// Such a host would never call ClearBehind, so the replica would never join the ISR.
-func TestReplicaHidesBehindIfItsHostCannotClearIt(t *testing.T) {
-	r := newRebuiltReplica(t, partition.Synced)
-	r.Init(r.cfg, r.host, datadir.Found{Label: r.Label(), Path: r.Path, Log: r.Log})
-	r.follow(2)
-	require.False(t, r.nextFetch().Behind)
-	r.catchUp()
-	require.True(t, r.Behind.Load())
 }

@@ -3,42 +3,10 @@ package local
 import (
 	"time"
 
-	"github.com/samsalog/samsa/internal/base/wallclock"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/internal/retention"
 )
-
-// A clockHost is a [Host] that guards against wrong clocks and long stops. Its methods are safe for
-// concurrent use.
-type clockHost interface {
-	WallClock() *wallclock.Clock
-	// Timeline returns the broker's timeline at now, and ObserveStorageTime calls its Observe method.
-	Timeline(now time.Time) retention.Timeline
-	ObserveStorageTime(now, stored time.Time)
-	// ExportStorageTimes sets the times of a fetch response by [retention.Reading.Export] at the present time.
-	ExportStorageTimes(a *replica.FetchAnswer)
-	// KeepUnread returns the first offset from from on that a group has not read, but at most to. The
-	// replica keeps the records from there to to, although they have expired. KeepUnread may block.
-	KeepUnread(from, to log.Offset) log.Offset
-}
-
-// steadyClock stands in for any other host. It takes the times that the replica is given to be right.
-type steadyClock struct{}
-
-func (steadyClock) WallClock() *wallclock.Clock               { return nil }
-func (steadyClock) Timeline(now time.Time) retention.Timeline { return retention.NewTimeline(now) }
-func (steadyClock) ObserveStorageTime(_, _ time.Time)         {}
-func (steadyClock) ExportStorageTimes(*replica.FetchAnswer)   {}
-func (steadyClock) KeepUnread(_, to log.Offset) log.Offset    { return to }
-
-func (c *Replica) clock() clockHost {
-	if host, ok := c.host.(clockHost); ok {
-		return host
-	}
-	return steadyClock{}
-}
 
 // endOfRecordsOlderThan returns the offset below which all records have been stored for the given time.
 func (l *retentionState) endOfRecordsOlderThan(at retention.Reading, age time.Duration) log.Offset {
@@ -61,7 +29,7 @@ func (c *Replica) spareUnreadRecords(gaps []retention.Gap, maxAge time.Duration,
 		from, to := l.recordStorageTimes.AgedDuring(g, maxAge, c.Log.Segments())
 		l.unlock()
 		if from, to = max(from, c.Log.FirstUndeletedOffset()), min(to, end); from < to {
-			if unread := c.clock().KeepUnread(from, to); unread < to {
+			if unread := c.host.KeepUnread(from, to); unread < to {
 				end = unread
 			}
 		}
@@ -73,7 +41,7 @@ func (c *Replica) spareUnreadRecords(gaps []retention.Gap, maxAge time.Duration,
 // expired. It adjusts cfg, a result of [Replica.PrepareCompaction], so that a tombstone's retention starts
 // at the present storage time nevertheless. It runs off the owner goroutine.
 func (c *Replica) TombstoneTime(now time.Time, cfg *log.CompactConfig) time.Time {
-	t, age := c.clock().Timeline(now), cfg.TombstoneAge
+	t, age := c.host.Timeline(now), cfg.TombstoneAge
 	at := t.For(age)
 	if t.Unverified {
 		cfg.UpTo = 0
@@ -82,7 +50,7 @@ func (c *Replica) TombstoneTime(now time.Time, cfg *log.CompactConfig) time.Time
 	for _, g := range t.Gaps {
 		expiry, end := c.Log.NextTombstoneExpiry(), c.Log.CompactedBelow()
 		expired := !expiry.IsZero() && !expiry.After(at) && !expiry.After(g.To.For(age))
-		if before := g.From.For(age); expired && before.Before(at) && c.clock().KeepUnread(c.Log.Start(), end) < end {
+		if before := g.From.For(age); expired && before.Before(at) && c.host.KeepUnread(c.Log.Start(), end) < end {
 			if at = before; at.IsZero() { // the start of the stop is unknown
 				at = expiry.Add(-time.Millisecond)
 			}

@@ -34,7 +34,6 @@ func TestFutureTimestampDelaysCleanupOnlyAsLongAsTheTopicAllows(t *testing.T) {
 // A timelineHost has a timeline that only the test advances, and one group.
 type timelineHost struct {
 	Host
-	steadyClock
 	line     retention.Timeline
 	position log.Offset // of the group
 	polls    int        // of that position

@@ -20,7 +20,7 @@ func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig
 	if dirty < c.Log.Start() { // overwritten values below the log start stay on disk as long as their segment does
 		dirty = max(dirty, c.oldestStoredOffset())
 	}
-	at := c.clock().Timeline(now).Reading
+	at := c.host.Timeline(now).Reading
 	l := c.lockRetentionState()
 	p := l.policy
 	if !p.Compacts { // the cleanup policy has changed since the caller read it

@@ -11,7 +11,7 @@ import (
 // roll, expire or compact a segment, or zero if it cannot. now must not be later than the start of the
 // last cleanup. It may be called from any goroutine.
 func (c *Replica) NextCleanup(now time.Time) (next time.Time) {
-	at := c.clock().Timeline(now).Reading
+	at := c.host.Timeline(now).Reading
 	after := func(wait time.Duration) {
 		if wait > 0 {
 			next = times.Earlier(next, now.Add(wait))

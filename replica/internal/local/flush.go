@@ -75,11 +75,6 @@ func (c *Replica) startFlush() {
 	}
 }
 
-// A nonBlockingOwner is a [Host] that has a cheaper form of Own for work that makes no disk call.
-type nonBlockingOwner interface {
-	OwnWithoutDisk(do func(now time.Time))
-}
-
 // endRound runs on the goroutine of the journal's rounds, so it must not wait.
 func (c *Replica) endRound(flushed bool) {
 	if !flushed {
@@ -88,11 +83,7 @@ func (c *Replica) endRound(flushed bool) {
 	}
 	c.endFlushTimer()
 	c.flushRequests.Store(0) // the two steps below satisfy all earlier requests
-	if h, ok := c.host.(nonBlockingOwner); ok {
-		h.OwnWithoutDisk(c.reportFlushedFunc)
-	} else {
-		c.host.Own(c.reportFlushedFunc)
-	}
+	c.host.OwnWithoutDisk(c.reportFlushedFunc)
 	c.flushRemainder()
 }
 
@@ -157,16 +148,10 @@ func (c *Replica) Flushed(now time.Time, end log.Offset) {
 	c.reportCatchUpIfDurable()
 }
 
-// A FlushTimer is a [Host] that measures flush latency.
-type FlushTimer interface {
-	// Flushing is called before a flush, and done after it. Flushes may overlap.
-	Flushing() (done func())
-}
-
-// startFlushTimer times a flush if there is unflushed data and the host is a [FlushTimer].
+// startFlushTimer times a flush if there is unflushed data.
 func (c *Replica) startFlushTimer() (done func()) {
-	if t, ok := c.host.(FlushTimer); ok && c.Log.Flushed() < c.Log.End() {
-		return t.Flushing()
+	if c.Log.Flushed() < c.Log.End() {
+		return c.host.Flushing()
 	}
 	return func() {}
 }

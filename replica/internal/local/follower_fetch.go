@@ -16,7 +16,7 @@ func (c *Replica) NextFetch(now time.Time, leader partition.BrokerID, sequence i
 		return part, false, false
 	}
 	part, ok = c.Follower.Request(now, sequence, maxBytes)
-	part.Behind = c.reportsBehind()
+	part.Behind = c.Behind.Load()
 	return part, ok, ok && c.Follower.CanFetchIncrementally(now, start)
 }
 

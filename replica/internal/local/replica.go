@@ -6,12 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wallclock"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/journal"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/keyhistory"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/datadir"
+	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
 // A Host is the environment of a [Replica]: the broker or the simulator. The order in which the
@@ -30,6 +32,10 @@ type Host interface {
 	// Own runs do on the replica's owner goroutine, and then completes the requests that are ready.
 	// do may call the replica.
 	Own(do func(now time.Time))
+	// OwnWithoutDisk is a cheaper form of Own, for work that makes no disk call.
+	OwnWithoutDisk(do func(now time.Time))
+	// Flushing is called before a flush, and done after it. Flushes may overlap.
+	Flushing() (done func())
 	// Due requests a call of [Replica.FlushDirty] within a second.
 	Due()
 	// Trim calls [Replica.Trim] in the background.
@@ -56,13 +62,38 @@ type Host interface {
 	// Waits reports that the follower is backing off, because a fetch response was invalid or could
 	// not be applied to the log.
 	Waits(err error)
+	// CaughtUp requests a call of [Replica.ClearBehind].
+	CaughtUp()
 
 	// Begins reports the result of starting a leader epoch in the log. If err is nil, Leads is
 	// called next.
 	Begins(err error)
 	Leads()
+	// ClaimSpace may deny b, the batch of p, disk space that the log would grant. ReleaseSpace ends a
+	// claim once the batch has been appended.
+	ClaimSpace(p *Producer, b log.Batch) (claimed int, err error)
+	ReleaseSpace(claimed int)
 	// Appended reports that a producer's batch was appended.
 	Appended(b log.Batch, at Appended)
+	// OrphanAborted reports the abort of a transaction that has lost its marker (rule T9), and
+	// UnjoinedAborted of one that has ended before the partition joined (rule T12). They are called once
+	// the abort marker is committed. Until then, the replica may be a deposed leader that has merely
+	// missed the real marker.
+	OrphanAborted(t log.ProducerTransaction)
+	UnjoinedAborted(t log.ProducerTransaction)
+
+	// The next five methods guard against wrong clocks and long stops. They are safe for concurrent use.
+
+	// WallClock returns the broker's clock, or nil if the times that the replica is given are right.
+	WallClock() *wallclock.Clock
+	// Timeline returns the broker's timeline at now, and ObserveStorageTime calls its Observe method.
+	Timeline(now time.Time) retention.Timeline
+	ObserveStorageTime(now, stored time.Time)
+	// ExportStorageTimes sets the times of a fetch response by [retention.Reading.Export] at the present time.
+	ExportStorageTimes(a *replica.FetchAnswer)
+	// KeepUnread returns the first offset from from on that a group has not read, but at most to. The
+	// replica keeps the records from there to to, although they have expired. KeepUnread may block.
+	KeepUnread(from, to log.Offset) log.Offset
 
 	// Unread reports that a read at offset from has failed.
 	Unread(from log.Offset, err error)

@@ -6,12 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/base/wallclock"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/datadir"
-	"github.com/stretchr/testify/require"
+	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
 var testNow = time.UnixMilli(1_700_000_000_000)
@@ -61,6 +64,21 @@ func (r *recordingHost) Offline(error)                            { r.brokerOffl
 func (r *recordingHost) Down() bool                               { return r.brokerOffline }
 
 // runQueuedWork runs the queued background work, including any that is queued meanwhile.
+func (r *recordingHost) CaughtUp()                             { r.recordCall("caught up") }
+func (r *recordingHost) OwnWithoutDisk(do func(time.Time))     { r.Own(do) }
+func (*recordingHost) Flushing() func()                        { return func() {} }
+func (*recordingHost) OrphanAborted(log.ProducerTransaction)   {}
+func (*recordingHost) UnjoinedAborted(log.ProducerTransaction) {}
+
+func (*recordingHost) WallClock() *wallclock.Clock               { return nil }
+func (*recordingHost) Timeline(now time.Time) retention.Timeline { return retention.NewTimeline(now) }
+func (*recordingHost) ObserveStorageTime(_, _ time.Time)         {}
+func (*recordingHost) ExportStorageTimes(*replica.FetchAnswer)   {}
+func (*recordingHost) KeepUnread(_, to log.Offset) log.Offset    { return to }
+
+func (*recordingHost) ClaimSpace(*Producer, log.Batch) (int, error) { return 0, nil }
+func (*recordingHost) ReleaseSpace(int)                             {}
+
 func (r *recordingHost) runQueuedWork() {
 	for len(r.queuedWork) > 0 {
 		do := r.queuedWork[0]

@@ -33,7 +33,7 @@ type Bounds struct{ Age, Size Bound }
 // owner goroutine.
 func (c *Replica) Retain(now time.Time, t partition.TopicConfig, bounds Bounds) {
 	p, stable := retention.PolicyOf(t), c.StableOffset()
-	at, allowance := c.clock().Timeline(now), retention.TimestampAllowance(t)
+	at, allowance := c.host.Timeline(now), retention.TimestampAllowance(t)
 	l := c.lockRetentionState()
 	old := min(l.endOfRecordsOlderThan(at.Reading, p.MaxAge), stable)
 	overdue := l.endOfRecordsOlderThan(at.Reading, retention.Sum(p.MaxAge, allowance)) // whatever their timestamps
@@ -67,7 +67,7 @@ func (c *Replica) DeleteExpiredPreUpgradeSegments(now time.Time, t partition.Top
 	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, c.StableOffset()) // excludes the segment that was active
 	l.unlock()
 	if upTo > start {
-		c.deleteExpiredSegments(c.clock().Timeline(now).Trusted, log.Retention{Age: RetentionTime(t)}, upTo, bounds.Age)
+		c.deleteExpiredSegments(c.host.Timeline(now).Trusted, log.Retention{Age: RetentionTime(t)}, upTo, bounds.Age)
 	}
 	return c.Log.Start() > start
 }

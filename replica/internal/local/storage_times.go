@@ -61,7 +61,7 @@ func (c *Replica) newStorageTime(end log.Offset, unixMilli int64) (retention.Sto
 func (c *Replica) loadRecordStorageTimes(now time.Time) {
 	var stored retention.RecordStorageTimes
 	upgraded := false
-	if found, ok := c.newStorageTime(c.Log.End(), c.clock().Timeline(now).Latest.UnixMilli()); ok {
+	if found, ok := c.newStorageTime(c.Log.End(), c.host.Timeline(now).Latest.UnixMilli()); ok {
 		payload, err := log.ReadFile(c.cfg.Dir.FS(), filepath.Join(c.Path, retention.StorageTimesFile), retention.FileMagic, retention.FileVersion)
 		if err == nil {
 			stored, _ = retention.DecodeStorageTimes(payload)
@@ -94,14 +94,14 @@ func (c *Replica) TrackRecordStorageTimes(now time.Time) {
 	}
 	l := c.lockRetentionState()
 	defer l.unlock()
-	t := c.clock().Timeline(now)
+	t := c.host.Timeline(now)
 	if t.Unverified {
 		c.closeActiveSegmentIfOld(t.Latest) // a brief program appends before its clock is verified
 		return
 	}
 	if latest := l.recordStorageTimes.Latest(); latest.After(t.Latest) {
-		c.clock().ObserveStorageTime(now, latest)
-		t = c.clock().Timeline(now)
+		c.host.ObserveStorageTime(now, latest)
+		t = c.host.Timeline(now)
 	}
 	if l.recordStorageTimes.Redate(t.RedateFrom, t.RedateTo) {
 		l.hasUnsavedChanges = true
@@ -119,7 +119,7 @@ func (c *Replica) TrackRecordStorageTimes(now time.Time) {
 func (c *Replica) applySegmentAge(now time.Time) {
 	l := c.lockRetentionState()
 	defer l.unlock()
-	c.closeActiveSegmentIfOld(c.clock().Timeline(now).Latest)
+	c.closeActiveSegmentIfOld(c.host.Timeline(now).Latest)
 }
 
 // closeActiveSegmentIfOld closes the active segment if a record with the given storage time does
@@ -154,7 +154,7 @@ func (l *retentionState) inUpgradeGracePeriod(off log.Offset, at retention.Readi
 func (c *Replica) UpgradeGracePeriodEnd(now time.Time) (until time.Time, ok bool) {
 	l := c.lockRetentionState()
 	defer l.unlock()
-	return l.upgradeGraceEnd(), l.policy.UpgradeGracePeriod != retention.Never && l.inUpgradeGracePeriod(c.Log.Start(), c.clock().Timeline(now).Reading)
+	return l.upgradeGraceEnd(), l.policy.UpgradeGracePeriod != retention.Never && l.inUpgradeGracePeriod(c.Log.Start(), c.host.Timeline(now).Reading)
 }
 
 // SaveRecordStorageTimes writes the file of storage times if it is out of date. Unless the replica is closing, writes
@@ -199,14 +199,14 @@ func (c *Replica) addStorageTimesToResponse(a *replica.FetchAnswer, from log.Off
 	l := c.lockRetentionState()
 	defer l.unlock()
 	a.FirstRecordStoredAt, a.LastRecordStoredAt = l.recordStorageTimes.StorageTimeAt(from), l.recordStorageTimes.StorageTimeAt(last)
-	c.clock().ExportStorageTimes(a)
+	c.host.ExportStorageTimes(a)
 }
 
 // handleResponseWithStorageTimes passes the follower a fetch response whose records may have
 // reached the leader long ago. The follower adopts their storage times and rolls its segments
 // accordingly, so that replicating a record does not extend its retention.
 func (c *Replica) handleResponseWithStorageTimes(now time.Time, in replica.Answered) replica.Output {
-	t := c.clock().Timeline(now)
+	t := c.host.Timeline(now)
 	first, last := t.Import(in.Answer.FirstRecordStoredAt), t.Import(in.Answer.LastRecordStoredAt)
 	if leaderTime := in.Answer.LeaderTime; leaderTime != 0 && t.Wall.Sub(time.UnixMilli(leaderTime)) > retention.ClockTolerance {
 		first, last = 0, 0 // by this broker's clock, the records would look too old

@@ -22,12 +22,12 @@ func (c *Replica) UsesLogAppendTime() bool { return c.timestampPolicy.Load().log
 // checkTimestamps returns OK if the timestamps of a well-formed batch are within the topic's limits. If the
 // broker's clock is in doubt, they may agree with any of the times that could be right.
 func (c *Replica) checkTimestamps(ctx context.Context, b log.Batch, now time.Time) partition.Code {
-	machine := c.clock().WallClock().Machine(now)
+	machine := c.host.WallClock().Machine(now)
 	code := c.checkTimestampsAt(ctx, b, machine)
 	if code == partition.OK {
 		return partition.OK
 	}
-	t := c.clock().Timeline(now)
+	t := c.host.Timeline(now)
 	others := []time.Time{t.Wall}
 	if t.UntilTrusted() > 0 {
 		others = append(others, t.Trusted)
@@ -71,7 +71,7 @@ func (c *Replica) appendWithTimestamps(now time.Time, p *Producer) (at Appended,
 		at, err = c.appendFor(p, p.Batch)
 		return at, 0, err
 	}
-	appendTime = c.clock().WallClock().Corrected(now).UnixMilli()
+	appendTime = c.host.WallClock().Corrected(now).UnixMilli()
 	if at, err = c.appendFor(p, p.Batch.WithAppendTime(appendTime)); at.Known {
 		appendTime, _ = c.Log.TimestampOfOriginal(p.Batch)
 	}

@@ -24,19 +24,6 @@ type Join struct {
 	Asked  time.Time // when the request was sent
 }
 
-// An OrphanReporter is a [Host] that wants to know of aborted orphans (rule T9).
-type OrphanReporter interface {
-	// OrphanAborted is called once the abort marker is committed. Until then, the replica may be a
-	// deposed leader that has merely missed the real marker.
-	OrphanAborted(t log.ProducerTransaction)
-}
-
-// An unjoinedReporter is a [Host] that wants to tell the orphans of rule T12 from those that have lost
-// their marker. UnjoinedAborted then replaces OrphanAborted for them.
-type unjoinedReporter interface {
-	UnjoinedAborted(t log.ProducerTransaction)
-}
-
 // An opener describes the request that has opened a transaction.
 type opener struct {
 	name     string
@@ -214,11 +201,9 @@ func (c *Replica) AbortOrphan(now time.Time, in *Role, asked log.ProducerTransac
 // serial, so that it makes none of the coordinator's markers obsolete.
 func (c *Replica) abortOrphan(now time.Time, t log.ProducerTransaction) partition.Code {
 	abort := log.Marker{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Serial: t.LastSerial}
-	report := func(log.ProducerTransaction) {}
-	if host, ok := c.host.(unjoinedReporter); ok && c.isLikelyUnjoined(t) {
-		report = host.UnjoinedAborted
-	} else if host, ok := c.host.(OrphanReporter); ok {
-		report = host.OrphanAborted
+	report := c.host.OrphanAborted
+	if c.isLikelyUnjoined(t) {
+		report = c.host.UnjoinedAborted
 	}
 	code := c.appendMarker(now, &Producer{Batch: abort.Batch(now.UnixMilli()), Done: func(code partition.Code) {
 		if code == partition.OK {

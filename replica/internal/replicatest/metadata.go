@@ -83,6 +83,14 @@ func (p *brokerProcess) Restore(index log.Offset, state []byte) error {
 	return nil
 }
 
+// RestoreOwn implements [quorum.Host].
+func (p *brokerProcess) RestoreOwn(index log.Offset, state []byte) error {
+	return p.Restore(index, state)
+}
+
+// TracksDeletions implements [quorum.Host].
+func (p *brokerProcess) TracksDeletions() bool { return false }
+
 // reconcileAllReplicas schedules a role update for all replicas.
 func (p *brokerProcess) reconcileAllReplicas() {
 	p.dirtyPartitions.MarkAll()

@@ -5,13 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/datadir"
 	"github.com/samsalog/samsa/replica/internal/local"
+	"github.com/samsalog/samsa/replica/internal/retention"
 	"github.com/samsalog/samsa/replica/internal/roles"
-	"github.com/stretchr/testify/require"
 )
 
 // This file has deterministic tests for rules whose violation random seeds may not detect. See the
@@ -216,4 +218,8 @@ func (p *brokerProcess) resetFlushedCheckpoints() {
 			_ = to.Close()
 		}
 	}
+}
+
+func (noopReplicaCallbacks) Timeline(now time.Time) retention.Timeline {
+	return retention.NewTimeline(now)
 }

@@ -124,7 +124,7 @@ var injectedBugs = []overlay.Bug{
 	// A delayed request does not notice that the leader's role has ended.
 	{Name: "request outlives its role", Seed: 1, Edits: slices.Concat(
 		overlay.Replace("replica/internal/local/role.go", ":= c.Role() == in,", ":= true,"),
-		overlay.Replace("replica/internal/local/fetch_response.go", "return p.Copy.Role() == p.Role", "return true"),
+		overlay.Replace("replica/internal/local/fetch_response.go", "return p.Replica.Role() == p.Role", "return true"),
 	)},
 	// A broker uses a broker epoch below the one that its registration returned.
 	{Name: "heartbeats of an earlier epoch", Seed: 1, Edits: overlay.Replace("replica/internal/member/member.go",

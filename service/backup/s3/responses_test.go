@@ -1,7 +1,6 @@
 package s3_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +9,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/s3"
-	"github.com/stretchr/testify/require"
 )
 
 // The tests in this file script responses that SeaweedFS never gives.
@@ -110,7 +110,7 @@ func TestCheckDeletionRequiresLifecycleRuleInVersionedBucket(t *testing.T) {
 			}
 		})
 		require.NoError(t, store.Create(t.Context(), "data/a", []byte("data")))
-		err := store.(interface{ CheckDeletion(context.Context) error }).CheckDeletion(t.Context())
+		err := store.(backup.DeletionChecker).CheckDeletion(t.Context())
 		if tc.want == "" {
 			require.NoError(t, err, name)
 		} else {

@@ -9,7 +9,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
 
-	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/service/backup"
 )
 
 // recordVersion detects versioning without the permission to read the bucket's settings.
@@ -19,7 +19,7 @@ func (s *store) recordVersion(id string) {
 	}
 }
 
-var _ optional.DeletionChecker = (*store)(nil)
+var _ backup.DeletionChecker = (*store)(nil)
 
 // CheckDeletion returns an error if deleted objects stay in the bucket for ever. Package backup calls it
 // after pruning. The store does not delete versions itself, because they are the bucket owner's protection
