@@ -229,7 +229,7 @@ func unregisterForClose[T comparable](c *Client, set map[T]struct{}, item T) {
 // replaced. If a field differs, the error matches [ErrTopicExists] and names the field. A program
 // that creates its topics at every start should call [Client.EnsureTopic] instead.
 func (c *Client) CreateTopic(ctx context.Context, cfg TopicConfig) error {
-	return c.router.CreateUserTopic(ctx, cfg)
+	return c.router.TopicAdmin().CreateUserTopic(ctx, cfg)
 }
 
 // EnsureTopic creates a topic if it does not exist, and waits as [Client.CreateTopic] does. It
@@ -241,13 +241,15 @@ func (c *Client) CreateTopic(ctx context.Context, cfg TopicConfig) error {
 // CompactAndDelete lifts a default retention, so that each key keeps its value. If a change that would
 // keep records is denied, the error matches [ErrDenied].
 func (c *Client) EnsureTopic(ctx context.Context, cfg TopicConfig) error {
-	return c.router.EnsureTopic(ctx, cfg)
+	return c.router.TopicAdmin().Ensure(ctx, cfg)
 }
 
 // Topics returns the sorted names of all topics except Samsa's internal ones and those that the
 // ACLs do not let the client describe. The list includes every topic that existed when Topics was
 // called, so it waits for a controller.
-func (c *Client) Topics(ctx context.Context) ([]string, error) { return c.router.TopicNames(ctx) }
+func (c *Client) Topics(ctx context.Context) ([]string, error) {
+	return c.router.TopicAdmin().Names(ctx)
+}
 
 // Topic returns a handle for the named topic, which need not exist.
 func (c *Client) Topic(name string) *Topic { return &Topic{router: c.router, name: name} }

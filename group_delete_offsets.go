@@ -18,7 +18,7 @@ import (
 
 // deleteUnusedOffsets deletes offsets of a group that has members. notEmpty is the error that names them.
 func (g *Group) deleteUnusedOffsets(ctx context.Context, ps []Position, deletions []offsets.PartitionCommit, notEmpty error) error {
-	info, err := g.router.DescribeGroup(ctx, g.name)
+	info, err := g.router.Groups().Describe(ctx, g.name)
 	if err != nil {
 		return fmt.Errorf("%w; look for waiting records: %w", notEmpty, err)
 	}
@@ -32,7 +32,7 @@ func (g *Group) deleteUnusedOffsets(ctx context.Context, ps []Position, deletion
 	if err := g.checkNoWaitingRecords(ctx, info, topicOf); err != nil {
 		return fmt.Errorf("%w; %w", ErrGroupNotEmpty, err)
 	}
-	err = g.router.DeleteUnusedOffsets(ctx, g.name, deletions)
+	err = g.router.Groups().DeleteUnusedOffsets(ctx, g.name, deletions)
 	if errors.Is(err, ErrUnknownGroup) { // the response of a share group
 		return notEmpty
 	}

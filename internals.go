@@ -42,7 +42,7 @@ func clientInternals(client any) cluster.ClientInternals {
 	}
 	return cluster.ClientInternals{
 		Router: c.router, Home: c.owningBroker, Authorize: c.authorize, InMemory: c.inMemory, Dir: c.dir,
-		Backups: &c.backups, HoldTopicCreation: c.holdTopicCreation, Relay: c.relay, Disconnect: c.disconnect, Policy: c.router.Policy,
+		Backups: &c.backups, HoldTopicCreation: c.holdTopicCreation, Relay: c.relay, Disconnect: c.disconnect, Policy: c.router.ACLs().Policy,
 		LeaveGroups: c.leaveGroups,
 	}
 }

@@ -92,7 +92,7 @@ func (c *Client) Permissions(ctx context.Context) (Permissions, error) {
 	if err := c.router.AwaitRestored(ctx); err != nil {
 		return Permissions{}, cluster.WrapError("read permissions", err)
 	}
-	policy, err := c.router.ACLs(ctx)
+	policy, err := c.router.ACLs().List(ctx)
 	p := Permissions{Enforced: policy.Enforced(), SuperUsers: policy.SuperUsers()}
 	for _, e := range policy.Entries() {
 		p.ACLs = append(p.ACLs, aclOf(e))
@@ -114,7 +114,7 @@ func (c *Client) CreateACLs(ctx context.Context, acls ...ACL) error {
 		err = cmp.Or(err, e.CheckEffective())
 	}
 	if err == nil {
-		err = c.router.ChangeACLs(ctx, acl.Change{Create: entries})
+		err = c.router.ACLs().Change(ctx, acl.Change{Create: entries})
 	}
 	return cluster.WrapError("create ACLs", err)
 }
@@ -123,19 +123,19 @@ func (c *Client) CreateACLs(ctx context.Context, acls ...ACL) error {
 func (c *Client) DeleteACLs(ctx context.Context, acls ...ACL) error {
 	entries, err := aclEntries(acls)
 	if err == nil {
-		err = c.router.ChangeACLs(ctx, acl.Change{Delete: entries})
+		err = c.router.ACLs().Change(ctx, acl.Change{Delete: entries})
 	}
 	return cluster.WrapError("delete ACLs", err)
 }
 
 // AddSuperUser exempts a principal from all ACLs, including those that deny. [Config.Authorize] still applies.
 func (c *Client) AddSuperUser(ctx context.Context, principal string) error {
-	return cluster.WrapError("add super user", c.router.ChangeACLs(ctx, acl.Change{AddSuperUsers: []string{acl.FullPrincipal(principal)}}))
+	return cluster.WrapError("add super user", c.router.ACLs().Change(ctx, acl.Change{AddSuperUsers: []string{acl.FullPrincipal(principal)}}))
 }
 
 // RemoveSuperUser undoes [Client.AddSuperUser]. A principal that is no super user is not an error.
 func (c *Client) RemoveSuperUser(ctx context.Context, principal string) error {
-	return cluster.WrapError("remove super user", c.router.ChangeACLs(ctx, acl.Change{RemoveSuperUsers: []string{acl.FullPrincipal(principal)}}))
+	return cluster.WrapError("remove super user", c.router.ACLs().Change(ctx, acl.Change{RemoveSuperUsers: []string{acl.FullPrincipal(principal)}}))
 }
 
 // EnforceACLs switches the enforcement of ACLs on or off for the whole cluster. It is off at first. Brokers, their
@@ -147,7 +147,7 @@ func (c *Client) RemoveSuperUser(ctx context.Context, principal string) error {
 // names that broker. If such a broker joins later, it stops, and must be given a BrokerName. Without TLS,
 // anyone who reaches a broker's port can pose as a broker.
 func (c *Client) EnforceACLs(ctx context.Context, on bool) error {
-	return cluster.WrapError("set the enforcement of ACLs", c.router.ChangeACLs(ctx, acl.Change{Enforce: &on}))
+	return cluster.WrapError("set the enforcement of ACLs", c.router.ACLs().Change(ctx, acl.Change{Enforce: &on}))
 }
 
 func aclEntries(acls []ACL) ([]acl.Entry, error) {
@@ -233,7 +233,7 @@ func (c *Client) Grant(ctx context.Context, grants ...Grant) error {
 		for _, g := range parsed {
 			change.Create = append(change.Create, g.Entries()...)
 		}
-		err = c.router.ChangeACLs(ctx, change)
+		err = c.router.ACLs().Change(ctx, change)
 	}
 	return cluster.WrapError("grant", err)
 }
@@ -250,14 +250,14 @@ func (c *Client) revoke(ctx context.Context, grants []Grant) error {
 	if err != nil {
 		return err
 	}
-	policy, err := c.router.ACLs(ctx)
+	policy, err := c.router.ACLs().List(ctx)
 	for revocation := grant.NewRevocation(policy, parsed); err == nil; {
 		change, done := revocation.Step(policy)
 		if done {
 			break
 		}
-		if err = c.router.ChangeACLs(ctx, change); err == nil {
-			policy, err = c.router.ACLs(ctx)
+		if err = c.router.ACLs().Change(ctx, change); err == nil {
+			policy, err = c.router.ACLs().List(ctx)
 		}
 	}
 	return err

@@ -114,7 +114,7 @@ type ReplicaStatus struct {
 // the error matches [ErrUnsupported]. Package service/health evaluates the statuses
 // of all brokers.
 func (c *Client) BrokerStatus(ctx context.Context, id BrokerID) (BrokerStatus, error) {
-	resp, err := c.router.BrokerStatus(ctx, id)
+	resp, err := c.router.BrokerAdmin().Status(ctx, id)
 	if err != nil {
 		return BrokerStatus{}, cluster.WrapError(fmt.Sprintf("status of broker %d", id), err)
 	}
@@ -350,7 +350,7 @@ func (c *Client) isGroupObsolete(ctx context.Context, name string) bool {
 	if inUse {
 		return false
 	}
-	info, err := c.router.DescribeGroup(ctx, name)
+	info, err := c.router.Groups().Describe(ctx, name)
 	if err != nil {
 		return errors.Is(err, ErrUnknownGroup)
 	}

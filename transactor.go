@@ -329,7 +329,7 @@ type TransactionInfo struct {
 // readers of its partitions. It waits until all coordinators are available. If ctx ends first, it returns
 // the transactions of the available ones with the error. The client needs [OpDescribe] without a topic or group.
 func (c *Client) Transactions(ctx context.Context) ([]TransactionInfo, error) {
-	listed, err := c.router.Transactions(ctx, txn.ListRequest{Unfinished: true})
+	listed, err := c.router.Transactions().List(ctx, txn.ListRequest{Unfinished: true})
 	if err == nil && slices.ContainsFunc(listed, c.writesToUnknownTopic) { // it is either too new for the view, or deleted
 		err = c.router.Sync(ctx)
 	}
@@ -388,7 +388,7 @@ func (c *Client) transactionInfo(in txn.Info) TransactionInfo {
 func (c *Client) AbortTransaction(ctx context.Context, id string) error {
 	err := c.abortTransaction(ctx, id)
 	err = c.router.Explain(ctx, err, cluster.OnCoordinator(id))
-	if errors.Is(err, context.DeadlineExceeded) && !c.router.CoordinatorAvailable(id) {
+	if errors.Is(err, context.DeadlineExceeded) && !c.router.Transactions().CoordinatorAvailable(id) {
 		err = fmt.Errorf("its coordinator is unavailable; see samsa status: %w", err)
 	}
 	return cluster.WrapError(fmt.Sprintf("abort transaction %.64q", id), err)
@@ -399,7 +399,7 @@ func (c *Client) abortTransaction(ctx context.Context, id string) error {
 	if !txn.ValidName(id) {
 		return errUnknown
 	}
-	listed, err := c.router.Transactions(ctx, txn.ListRequest{Name: id})
+	listed, err := c.router.Transactions().List(ctx, txn.ListRequest{Name: id})
 	switch {
 	case err != nil:
 		return err
@@ -408,7 +408,7 @@ func (c *Client) abortTransaction(ctx context.Context, id string) error {
 	case listed[0].Serial == 0:
 		return fmt.Errorf("%w: its owner has not begun one", ErrNoOpenTransaction)
 	}
-	switch err := c.router.AbortTransaction(ctx, txn.AbortRequest{Name: id, Serial: listed[0].Serial}); {
+	switch err := c.router.Transactions().Abort(ctx, txn.AbortRequest{Name: id, Serial: listed[0].Serial}); {
 	case errors.Is(err, partition.UnknownTransaction):
 		return errUnknown
 	case errors.Is(err, partition.InvalidTransactionState):

@@ -39,7 +39,7 @@ func (c *Cluster) RunCleanup(t testing.TB, topic string, after time.Duration) {
 	var positions group.Positions
 	if found.Config.HasDefaultRetention() {
 		k.poll(func() (err error) {
-			positions, err = routerOf(k.client).SlowestPositions(k.ctx, func(id partition.ID) (samsa.Offset, bool) {
+			positions, err = routerOf(k.client).Groups().SlowestPositions(k.ctx, func(id partition.ID) (samsa.Offset, bool) {
 				return math.MaxInt64, id.Topic == found.ID
 			})
 			return err

@@ -61,5 +61,5 @@ func (k *call) ensureDeclared(topic any) {
 		}
 		return k.cluster.goroutines().checkAppsStarted(k.cluster.origin, k.begun)
 	})
-	k.must(routerOf(k.client).CreateIfAbsent(k.ctx, routerOf(k.client).FitReplication(settings)))
+	k.must(routerOf(k.client).TopicAdmin().CreateIfAbsent(k.ctx, routerOf(k.client).TopicAdmin().FitReplication(settings)))
 }

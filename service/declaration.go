@@ -149,7 +149,7 @@ func (a *App) createOrReconcile(ctx context.Context, d declaration) error {
 		if err != nil {
 			return err
 		}
-		settings := router.FitReplication(wanted)
+		settings := router.TopicAdmin().FitReplication(wanted)
 		if settings != wanted && wanted == declared {
 			a.logger.Warn("topic gets one replica, because the cluster has one broker", "topic", declared.Name)
 		}
@@ -194,7 +194,7 @@ func (a *App) reconcile(ctx context.Context, stored partition.Topic, declared sa
 
 func (a *App) applyChange(ctx context.Context, c topics.Change) error {
 	if c.Settings.Partitions != 0 {
-		return unexported.Router(a.client).Grow(ctx, c.Settings.Name, c.Settings.Partitions)
+		return unexported.Router(a.client).TopicAdmin().Grow(ctx, c.Settings.Name, c.Settings.Partitions)
 	}
 	return a.client.AlterTopic(ctx, c.Settings)
 }

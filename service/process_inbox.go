@@ -154,5 +154,5 @@ func (a *App) inheritFromInputs(ctx context.Context, settings samsa.TopicConfig)
 		return settings, nil
 	}
 	settings.Partitions = cmp.Or(settings.Partitions, partitions)
-	return router.FollowSources(settings, router.ReplicationSources(names...)), nil
+	return router.TopicAdmin().FollowSources(settings, router.TopicAdmin().ReplicationSources(names...)), nil
 }

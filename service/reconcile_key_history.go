@@ -21,7 +21,7 @@ func (a *App) ensureKeyHistory(ctx context.Context, declared samsa.TopicConfig) 
 	defer cancel()
 	change := samsa.TopicConfig{Name: declared.Name, KeyHistory: true}
 	if have := len(stored.Partitions); have < declared.Partitions {
-		if err := router.CheckKeyHistoryChange(ctx, stored, change); err != nil {
+		if err := router.TopicAdmin().CheckKeyHistoryChange(ctx, stored, change); err != nil {
 			return err // the more likely cause
 		}
 		return fmt.Errorf("%w: it has %d partitions, and could get no more with KeyHistory; add the others, or declare that number",

@@ -60,7 +60,7 @@ func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared
 	if declared.Partitions > len(stored.Partitions) {
 		claimErr = keystate.CheckUnclaimed(ctx, a.client, declared.Name)
 	}
-	unused, err := router.IsUnused(ctx, stored)
+	unused, err := router.TopicAdmin().IsUnused(ctx, stored)
 	if err == nil {
 		// The first records may be those of another instance that has just made these changes. This one must
 		// then send with the new number of partitions too.
@@ -68,7 +68,7 @@ func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared
 	}
 	if current, exists := router.View.TopicByID(stored.ID); exists {
 		if unused && err == nil && len(current.Partitions) > len(stored.Partitions) {
-			unused, err = router.IsUnused(ctx, current)
+			unused, err = router.TopicAdmin().IsUnused(ctx, current)
 		}
 		stored = current
 	}

@@ -89,7 +89,7 @@ func TestTopicThatAwaitsItsRestoreIsNotUnused(t *testing.T) {
 		f, ctx := openFixture(t, Config{}), t.Context()
 		require.NoError(t, outbox.Create(ctx, f.App)) // waits for the recovery
 		router := unexported.Router(f.Client())
-		_, err := router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "inbox"}, Mark: "restore"})
+		_, err := router.Backups().RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "inbox"}, Mark: "restore"})
 		require.NoError(t, err)
 		require.NoError(t, inbox.With(samsa.TopicConfig{Compact: true}).Create(ctx, f.App))
 		stored, _ := router.View.Topic("inbox")

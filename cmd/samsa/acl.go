@@ -41,7 +41,7 @@ func (c *invocation) reportACLChange(err error, format string, args ...any) erro
 	}
 	c.PrintInfo(format, args...)
 	// A broker that requires ACLs enforces them before it has switched them on for the cluster.
-	if c.aclStatus() != aclsEnforced && unexported.Router(c.client).BrokerRequiringACLs(c.ctx) == partition.NoBroker {
+	if c.aclStatus() != aclsEnforced && unexported.Router(c.client).ACLs().BrokerRequiringACLs(c.ctx) == partition.NoBroker {
 		c.Warn(notEnforcedWarning)
 	}
 	return nil

@@ -148,7 +148,7 @@ func (s *cappedServer) checkPeakAndKill() {
 }
 
 func (s *cappedServer) usage() []samsa.LimitStatus {
-	_, err := unexported.Router(s.client).GroupNames(s.t.Context()) // waits until all coordinators have loaded
+	_, err := unexported.Router(s.client).Groups().Names(s.t.Context()) // waits until all coordinators have loaded
 	require.NoError(s.t, err)
 	status, err := s.client.BrokerStatus(s.t.Context(), 1)
 	require.NoError(s.t, err)
@@ -205,7 +205,7 @@ func floodNativePort(s *cappedServer) {
 		for p := range partition.PartitionID(partitions) {
 			all = append(all, offsets.PartitionCommit{ID: partition.ID{Topic: orders.ID, Partition: p}, Metadata: strings.Repeat("m", metadataBytes)})
 		}
-		return codeOf(router.CommitFor(ctx, name, all))
+		return codeOf(router.Groups().CommitFor(ctx, name, all))
 	}
 	flood(s, "topic", partition.TooManyPartitions, func(name string) partition.Code {
 		return codeOf(s.client.CreateTopic(ctx, samsa.TopicConfig{Name: name, Partitions: 200}))
@@ -221,7 +221,7 @@ func floodNativePort(s *cappedServer) {
 	})
 	flood(s, "id", partition.TooManyTransactions, func(name string) partition.Code {
 		return router.RelayToCoordinator(ctx, 0, func(ctx context.Context) (partition.Code, error) {
-			resp, err := router.InitTransactions(ctx, txn.InitRequest{Name: name, Owner: partition.UUID{1}, TimeoutMs: 1000})
+			resp, err := router.Transactions().InitTransactions(ctx, txn.InitRequest{Name: name, Owner: partition.UUID{1}, TimeoutMs: 1000})
 			return resp.Code, err
 		})
 	})

@@ -117,7 +117,7 @@ func TestStatusShowsBackupsButKeepsScriptOutput(t *testing.T) {
 		script := v.mustRun("status")
 		require.NotContains(t, v.mustRun("status -json"), "Backups")
 		report := protocol.BackupReport{Archive: "/backups", Complete: true, Point: 7, Age: time.Minute, Error: "no \x1bspace"}
-		require.NoError(t, unexported.Router(v.client).ReportBackup(t.Context(), report))
+		require.NoError(t, unexported.Router(v.client).Backups().Report(t.Context(), report))
 		require.Equal(t, script, v.mustRun("status"))
 		require.Contains(t, v.onTerminal().mustRun("status"), `Backup to /backups: point 7, up to date 1m0s ago. Last error: no \x1bspace.`)
 		require.Contains(t, v.mustRun("status -json"), "/backups")

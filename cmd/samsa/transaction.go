@@ -43,7 +43,7 @@ func listTransactions(f *flagSet) func(*invocation) error {
 
 // appendIdleIDs appends the other transactional IDs to the unfinished transactions, sorted by name.
 func (c *invocation) appendIdleIDs(unfinished []samsa.TransactionInfo) ([]samsa.TransactionInfo, error) {
-	listed, err := unexported.Router(c.client).Transactions(c.ctx, txn.ListRequest{})
+	listed, err := unexported.Router(c.client).Transactions().List(c.ctx, txn.ListRequest{})
 	idle := make(map[string]samsa.TransactionInfo)
 	for _, in := range listed {
 		idle[in.Name] = samsa.TransactionInfo{
@@ -92,7 +92,7 @@ func (c *invocation) findUnfinishedTransaction(id string) ([]txn.Info, error) {
 	if !txn.ValidName(id) {
 		return nil, nil
 	}
-	found, err := unexported.Router(c.client).Transactions(c.ctx, txn.ListRequest{Name: id, Unfinished: true})
+	found, err := unexported.Router(c.client).Transactions().List(c.ctx, txn.ListRequest{Name: id, Unfinished: true})
 	return found, cluster.WrapError("list transactions", err)
 }
 

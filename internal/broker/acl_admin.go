@@ -74,7 +74,7 @@ func (s *Server) handleChangeACLs(ctx context.Context, req acl.ChangeRequest) pa
 	}
 	resp := s.cfg.Node.HandleChange(ctx, req)
 	if resp.Code == partition.OK {
-		_ = s.cfg.Groups.peers.PollACLs(ctx, resp.Offset) // a broker with an obstacle stops itself
+		_ = s.cfg.Groups.peers.ACLs().Poll(ctx, resp.Offset) // a broker with an obstacle stops itself
 	}
 	return resp
 }
@@ -82,7 +82,7 @@ func (s *Server) handleChangeACLs(ctx context.Context, req acl.ChangeRequest) pa
 // checkSwitch returns an error if a broker cannot run with enforcement switched on, or off.
 func (s *Server) checkSwitch(ctx context.Context, on bool) error {
 	if on {
-		return s.cfg.Groups.peers.PollACLs(ctx, 0)
+		return s.cfg.Groups.peers.ACLs().Poll(ctx, 0)
 	}
 	requiring := s.brokerRequiringACLs(ctx)
 	if requiring == partition.NoBroker {

@@ -46,7 +46,7 @@ func (s *Server) keepEnforcementOn(ctx context.Context) {
 		return caughtUp && !(*acl.Policy)(stored).Enforced()
 	}
 	for router.WaitUntil(ctx, isOff) == nil {
-		switch err := router.ChangeACLs(ctx, acl.Change{Enforce: new(true)}); {
+		switch err := router.ACLs().Change(ctx, acl.Change{Enforce: new(true)}); {
 		case err == nil:
 			logged = ""
 			s.router.Logger.Info("ACL enforcement switched on, because this broker requires it", "broker", s.cfg.ID)
@@ -69,7 +69,7 @@ func (s *Server) brokerRequiringACLs(ctx context.Context) partition.BrokerID {
 	if s.cfg.RequireACLs {
 		return s.cfg.ID
 	}
-	return s.cfg.Groups.peers.BrokerRequiringACLs(ctx)
+	return s.cfg.Groups.peers.ACLs().BrokerRequiringACLs(ctx)
 }
 
 // enforcementIsPending reports whether a broker requires ACLs, but has not yet switched them on for the cluster.

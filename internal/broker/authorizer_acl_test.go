@@ -34,10 +34,10 @@ func allow(op acl.Operation, kind acl.ResourceType, name string) acl.Entry {
 func (b *testBroker) enforce(t *testing.T, entries ...acl.Entry) {
 	t.Helper()
 	router := unexported.Router(b.Client())
-	old, err := router.ACLs(t.Context())
+	old, err := router.ACLs().List(t.Context())
 	require.NoError(t, err)
 	obsolete := slices.DeleteFunc(old.Entries(), func(e acl.Entry) bool { return slices.Contains(entries, e) })
-	require.NoError(t, router.ChangeACLs(t.Context(), acl.Change{Create: entries, Delete: obsolete, AddSuperUsers: []string{"User:root"}, Enforce: new(true)}))
+	require.NoError(t, router.ACLs().Change(t.Context(), acl.Change{Create: entries, Delete: obsolete, AddSuperUsers: []string{"User:root"}, Enforce: new(true)}))
 }
 
 // denial returns the broker's explanation of a denial by the ACLs, or "".

@@ -9,7 +9,7 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// This file applies the rule of cluster.Router.StoredPolicy to the requests of Samsa's clients.
+// This file applies the rule of cluster.ACLClient.StoredPolicy to the requests of Samsa's clients.
 
 // redirectCode returns the response of a broker that has not caught up to a request that needs an ACL. Such a
 // broker has no role yet, and clients of every release retry after these codes.
@@ -41,7 +41,7 @@ func (s *Server) authorizeMetadata(ctx context.Context, a *authorizer, _ partiti
 	if a.aclsStale && s.metadataView.Controller() != partition.NoBroker {
 		ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 		defer cancel()
-		_, _ = s.cfg.Groups.peers.Policy(ctx)
+		_, _ = s.cfg.Groups.peers.ACLs().Policy(ctx)
 	}
 	return authorizationDecision[partition.Image]{allowed: true}
 }

@@ -100,7 +100,7 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	ctx, cancel := context.WithCancel(context.Background())
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
-	config.Transactions = transactionPeers{c.peers, c, id.Partition}
+	config.Transactions = transactionPeers{c.peers.Transactions(), c, id.Partition}
 	config.Meter = c.meter
 	config.OnShareEvents = c.shareGroups.Notify
 	k := &coordinator{epoch: leaderLog.Epoch(), cancel: cancel}

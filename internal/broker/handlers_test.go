@@ -49,8 +49,8 @@ func produceRaw(t *testing.T, r *cluster.Router, topic string, valueBytes, heade
 func TestBrokerProtectsOffsetsTopic(t *testing.T) {
 	withRouter(t, func(t *testing.T, own *samsa.Client, r *cluster.Router) {
 		ctx := t.Context()
-		require.ErrorIs(t, r.CreateTopic(ctx, samsa.TopicConfig{Name: "__Consumer_Offsets"}), samsa.ErrInvalidTopic)
-		require.NoError(t, r.CreateTopic(ctx, samsa.TopicConfig{Name: control.OffsetsTopic, Partitions: 3, SegmentBytes: 4096}))
+		require.ErrorIs(t, r.TopicAdmin().CreateTopic(ctx, samsa.TopicConfig{Name: "__Consumer_Offsets"}), samsa.ErrInvalidTopic)
+		require.NoError(t, r.TopicAdmin().CreateTopic(ctx, samsa.TopicConfig{Name: control.OffsetsTopic, Partitions: 3, SegmentBytes: 4096}))
 		topic, _ := r.View.Topic(control.OffsetsTopic)
 		require.Len(t, topic.Partitions, 8)
 		require.Equal(t, samsa.TopicConfig{}.WithDefaults(1, true).SegmentBytes, topic.Config.SegmentBytes)

@@ -42,7 +42,7 @@ func (s *readerSearch) handle(ctx context.Context, req protocol.OtherReadersRequ
 	}
 	ctx, cancel := context.WithTimeout(ctx, otherReadersTimeout)
 	defer cancel()
-	readers, err := s.groups.peers.ListOtherReaders(ctx, req)
+	readers, err := s.groups.peers.Groups().ListOtherReaders(ctx, req)
 	switch {
 	case errors.Is(err, partition.ReplicaDamaged):
 		return protocol.OtherReadersResponse{Code: partition.ReplicaDamaged}

@@ -37,25 +37,25 @@ type fetchedACLs struct {
 //
 // Policy is cheap, and as recent as the client's metadata. It blocks until that metadata has been current once, and
 // while a dialled client fetches a changed policy, for which it needs Describe on the cluster.
-func (r *Router) Policy(ctx context.Context) (*acl.Policy, error) {
-	if v, ok := r.View.(localPolicyView); ok {
-		return r.localPolicy(ctx, v)
+func (ac ACLClient) Policy(ctx context.Context) (*acl.Policy, error) {
+	if v, ok := ac.router.View.(localPolicyView); ok {
+		return ac.localPolicy(ctx, v)
 	}
-	if last := r.acls.Load(); last == nil || last.cluster != r.View.Cluster() {
-		if err := r.Sync(ctx); err != nil { // the metadata may be from a broker with an old directory
+	if last := ac.router.acls.Load(); last == nil || last.cluster != ac.router.View.Cluster() {
+		if err := ac.router.Sync(ctx); err != nil { // the metadata may be from a broker with an old directory
 			return nil, err
 		}
-		r.acls.CompareAndSwap(last, &fetchedACLs{cluster: r.View.Cluster()})
+		ac.router.acls.CompareAndSwap(last, &fetchedACLs{cluster: ac.router.View.Cluster()})
 	}
-	return r.MetadataPolicy(ctx)
+	return ac.MetadataPolicy(ctx)
 }
 
-func (r *Router) localPolicy(ctx context.Context, v localPolicyView) (*acl.Policy, error) {
+func (ac ACLClient) localPolicy(ctx context.Context, v localPolicyView) (*acl.Policy, error) {
 	policy, caughtUp := v.ACLs()
 	if caughtUp {
 		return policy, nil
 	}
-	err := r.Await(ctx, OnController(), func() bool {
+	err := ac.router.Await(ctx, OnController(), func() bool {
 		policy, caughtUp = v.ACLs()
 		return caughtUp
 	})
@@ -65,83 +65,83 @@ func (r *Router) localPolicy(ctx context.Context, v localPolicyView) (*acl.Polic
 	return policy, nil
 }
 
-// ACLs returns the policy with all changes that were committed before the call, whether or not it is enforced.
+// List returns the policy with all changes that were committed before the call, whether or not it is enforced.
 // The result is nil if the cluster has never had one.
-func (r *Router) ACLs(ctx context.Context) (*acl.Policy, error) {
-	if r.IsKafka() {
+func (ac ACLClient) List(ctx context.Context) (*acl.Policy, error) {
+	if ac.router.IsKafka() {
 		return nil, errACLsOnKafka
 	}
-	if err := r.Sync(ctx); err != nil {
+	if err := ac.router.Sync(ctx); err != nil {
 		return nil, err
 	}
-	policy, _, err := r.CachedACLs(ctx)
+	policy, _, err := ac.Cached(ctx)
 	return policy, err
 }
 
-// CachedACLs is like [Router.ACLs], but only as recent as the client's metadata. self is the client's identity
+// Cached is like [ACLClient.List], but only as recent as the client's metadata. self is the client's identity
 // if ACLs apply to it.
-func (r *Router) CachedACLs(ctx context.Context) (policy *acl.Policy, self *acl.Caller, err error) {
-	if v, ok := r.View.(localPolicyView); ok {
+func (ac ACLClient) Cached(ctx context.Context) (policy *acl.Policy, self *acl.Caller, err error) {
+	if v, ok := ac.router.View.(localPolicyView); ok {
 		policy, _ = v.ACLs()
 		return policy, nil, nil
 	}
-	fetched, err := r.fetchACLs(ctx)
+	fetched, err := ac.fetchACLs(ctx)
 	if fetched == nil {
 		return nil, nil, err
 	}
-	if r.isSubjectToACLs() {
+	if ac.isSubjectToACLs() {
 		self = &fetched.self
 	}
 	return fetched.policy, self, nil
 }
 
 // fetchACLs asks the brokers in turn, unless the last result is still valid. It returns nil if there is no policy.
-func (r *Router) fetchACLs(ctx context.Context) (*fetchedACLs, error) {
+func (ac ACLClient) fetchACLs(ctx context.Context) (*fetchedACLs, error) {
 	for attempt := 0; ; attempt++ {
-		_, changed := r.View.Changed()
-		image := r.View.Image()
+		_, changed := ac.router.View.Changed()
+		image := ac.router.View.Image()
 		if image.ACLsChangedAt == 0 {
 			return nil, nil
 		}
-		if last := r.acls.Load(); last != nil && last.cluster == image.Cluster && last.changedAt == image.ACLsChangedAt {
+		if last := ac.router.acls.Load(); last != nil && last.cluster == image.Cluster && last.changedAt == image.ACLsChangedAt {
 			return last, nil
 		}
-		if live := r.unfencedBrokers(); len(live) > 0 {
-			switch resp, err := r.describeACLs(ctx, live[attempt%len(live)].ID, protocol.DescribeACLsRequest{Seen: image.ACLsChangedAt}); {
+		if live := ac.unfencedBrokers(); len(live) > 0 {
+			switch resp, err := ac.describeACLs(ctx, live[attempt%len(live)].ID, protocol.DescribeACLsRequest{Seen: image.ACLsChangedAt}); {
 			case resp.Code == partition.Denied:
 				return nil, responseError(resp.Code, resp.Text)
 			case err == nil && resp.Policy != nil:
 				fetched := &fetchedACLs{image.Cluster, image.ACLsChangedAt, resp.Policy, resp.Caller}
-				r.acls.Store(fetched)
+				ac.router.acls.Store(fetched)
 				return fetched, nil
 			}
 		}
-		if err := r.Pause(ctx, changed); err != nil {
-			return nil, fmt.Errorf("no broker has returned the ACLs: %w", r.Explain(ctx, err, OnController()))
+		if err := ac.router.Pause(ctx, changed); err != nil {
+			return nil, fmt.Errorf("no broker has returned the ACLs: %w", ac.router.Explain(ctx, err, OnController()))
 		}
 	}
 }
 
-func (r *Router) unfencedBrokers() []partition.Broker {
-	return slices.DeleteFunc(slices.Clone(r.View.Brokers()), func(b partition.Broker) bool { return b.Fenced })
+func (ac ACLClient) unfencedBrokers() []partition.Broker {
+	return slices.DeleteFunc(slices.Clone(ac.router.View.Brokers()), func(b partition.Broker) bool { return b.Fenced })
 }
 
 // describeACLs sends one request, which ends early if the broker is fenced.
-func (r *Router) describeACLs(ctx context.Context, to partition.BrokerID, req protocol.DescribeACLsRequest) (protocol.DescribeACLsResponse, error) {
+func (ac ACLClient) describeACLs(ctx context.Context, to partition.BrokerID, req protocol.DescribeACLsRequest) (protocol.DescribeACLsResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, describeACLsTimeout)
 	defer cancel()
-	return invoke(ctx, r, protocol.DescribeACLs, to, req, func() bool {
-		b, ok := r.View.Broker(to)
+	return invoke(ctx, ac.router, protocol.DescribeACLs, to, req, func() bool {
+		b, ok := ac.router.View.Broker(to)
 		return ok && !b.Fenced
 	})
 }
 
-// PollACLs waits until the unfenced brokers have applied the metadata up to an offset, and returns an error if
+// Poll waits until the unfenced brokers have applied the metadata up to an offset, and returns an error if
 // one of them cannot enforce ACLs. It skips a broker that does not respond. Only brokers call it.
-func (r *Router) PollACLs(ctx context.Context, offset log.Offset) error {
+func (ac ACLClient) Poll(ctx context.Context, offset log.Offset) error {
 	var errs []error
-	for _, b := range r.unfencedBrokers() {
-		if resp, err := r.describeACLs(ctx, b.ID, protocol.DescribeACLsRequest{Seen: offset, OmitPolicy: true}); err == nil && resp.Obstacle != "" {
+	for _, b := range ac.unfencedBrokers() {
+		if resp, err := ac.describeACLs(ctx, b.ID, protocol.DescribeACLsRequest{Seen: offset, OmitPolicy: true}); err == nil && resp.Obstacle != "" {
 			errs = append(errs, fmt.Errorf("broker %d cannot enforce ACLs: %s", b.ID, resp.Obstacle))
 		}
 	}
@@ -149,9 +149,9 @@ func (r *Router) PollACLs(ctx context.Context, offset log.Offset) error {
 }
 
 // BrokerRequiringACLs returns an unfenced broker that responds and has Config.RequireACLs, or NoBroker.
-func (r *Router) BrokerRequiringACLs(ctx context.Context) partition.BrokerID {
-	for _, b := range r.unfencedBrokers() {
-		if resp, err := r.describeACLs(ctx, b.ID, protocol.DescribeACLsRequest{OmitPolicy: true}); err == nil && resp.Required {
+func (ac ACLClient) BrokerRequiringACLs(ctx context.Context) partition.BrokerID {
+	for _, b := range ac.unfencedBrokers() {
+		if resp, err := ac.describeACLs(ctx, b.ID, protocol.DescribeACLsRequest{OmitPolicy: true}); err == nil && resp.Required {
 			return b.ID
 		}
 	}
@@ -159,8 +159,8 @@ func (r *Router) BrokerRequiringACLs(ctx context.Context) partition.BrokerID {
 }
 
 // isSubjectToACLs reports whether the client is neither a broker's own nor connected to an admin socket.
-func (r *Router) isSubjectToACLs() bool {
-	v, dialled := r.View.(*remoteMetadataView)
+func (ac ACLClient) isSubjectToACLs() bool {
+	v, dialled := ac.router.View.(*remoteMetadataView)
 	if !dialled {
 		return false
 	}
@@ -168,33 +168,33 @@ func (r *Router) isSubjectToACLs() bool {
 	return !relayed
 }
 
-// ChangeACLs changes the cluster's policy, and waits until the reachable brokers apply the result. If the change is
+// Change changes the cluster's policy, and waits until the reachable brokers apply the result. If the change is
 // invalid or exceeds a limit, the error matches [acl.ErrInvalid].
-func (r *Router) ChangeACLs(ctx context.Context, change acl.Change) error {
-	return r.sendACLChange(ctx, acl.ChangeRequest{Change: change})
+func (ac ACLClient) Change(ctx context.Context, change acl.Change) error {
+	return ac.sendACLChange(ctx, acl.ChangeRequest{Change: change})
 }
 
-// RestoreACLs adds a policy to the cluster's, unless that has both a policy and topics. It never switches
+// Restore adds a policy to the cluster's, unless that has both a policy and topics. It never switches
 // enforcement off.
-func (r *Router) RestoreACLs(ctx context.Context, policy *acl.Policy) error {
+func (ac ACLClient) Restore(ctx context.Context, policy *acl.Policy) error {
 	change := policy.AsChange()
 	if !policy.Enforced() {
 		change.Enforce = nil
 	}
-	return r.sendACLChange(ctx, acl.ChangeRequest{Change: change, Restore: true})
+	return ac.sendACLChange(ctx, acl.ChangeRequest{Change: change, Restore: true})
 }
 
-func (r *Router) sendACLChange(ctx context.Context, req acl.ChangeRequest) error {
-	if r.IsKafka() {
+func (ac ACLClient) sendACLChange(ctx context.Context, req acl.ChangeRequest) error {
+	if ac.router.IsKafka() {
 		return errACLsOnKafka
 	}
 	if err := req.Change.Validate(); err != nil {
 		return err
 	}
-	if r.isSubjectToACLs() {
+	if ac.isSubjectToACLs() {
 		req.Sender = new(acl.Caller)
 	}
-	resp, err := retryAdminRequest(ctx, r, protocol.ChangeACLs, func(seen log.Offset) acl.ChangeRequest {
+	resp, err := retryAdminRequest(ctx, ac.router, protocol.ChangeACLs, func(seen log.Offset) acl.ChangeRequest {
 		req.Seen = int64(seen)
 		return req
 	}, nil)

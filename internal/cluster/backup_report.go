@@ -17,22 +17,22 @@ import (
 // backupReportTimeout limits how long an unresponsive broker delays a backup's writer.
 const backupReportTimeout = 2 * time.Second
 
-// ReportBackup sends the state of an archive to all live brokers, once, and returns within 2 s. It
+// Report sends the state of an archive to all live brokers, once, and returns within 2 s. It
 // succeeds if any broker accepts the report, because a health check combines the statuses of all
 // brokers. Strings that are too long are truncated. If no broker knows the request, the error
 // matches Unsupported.
-func (r *Router) ReportBackup(ctx context.Context, report protocol.BackupReport) error {
-	_, err := r.ReportBackupAndListDamage(ctx, report)
+func (bc BackupClient) Report(ctx context.Context, report protocol.BackupReport) error {
+	_, err := bc.ReportAndListDamage(ctx, report)
 	return err
 }
 
-// ReportBackupAndListDamage is like [Router.ReportBackup], and also returns the partitions that await
-// [Router.Repair].
-func (r *Router) ReportBackupAndListDamage(ctx context.Context, report protocol.BackupReport) ([]partition.ID, error) {
+// ReportAndListDamage is like [BackupClient.Report], and also returns the partitions that await
+// [BackupClient.Repair].
+func (bc BackupClient) ReportAndListDamage(ctx context.Context, report protocol.BackupReport) ([]partition.ID, error) {
 	if report = truncateReport(report); report.Archive == "" {
 		return nil, fmt.Errorf("%w: the archive has no name", partition.Malformed)
 	}
-	live := slices.DeleteFunc(slices.Clone(r.View.Brokers()), func(b partition.Broker) bool { return b.Fenced })
+	live := slices.DeleteFunc(slices.Clone(bc.router.View.Brokers()), func(b partition.Broker) bool { return b.Fenced })
 	if len(live) == 0 {
 		return nil, fmt.Errorf("%w: no broker is live", partition.NotAvailable)
 	}
@@ -42,7 +42,7 @@ func (r *Router) ReportBackupAndListDamage(ctx context.Context, report protocol.
 	var wg sync.WaitGroup
 	for i, b := range live {
 		wg.Go(func() {
-			resp, err := invoke(ctx, r, protocol.ReportBackup, b.ID, report, func() bool { return true })
+			resp, err := invoke(ctx, bc.router, protocol.ReportBackup, b.ID, report, func() bool { return true })
 			if errs[i] = err; err == nil {
 				errs[i], damaged[i] = resp.Code.Err(), resp.Damaged
 			}

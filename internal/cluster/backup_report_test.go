@@ -53,9 +53,9 @@ func TestReportBackupSucceedsIfAnyBrokerAccepts(t *testing.T) {
 				return protocol.ReportBackup.ResponseFrame(resp, nil), nil
 			})
 			start := time.Now()
-			require.ErrorIs(t, r.ReportBackup(t.Context(), protocol.BackupReport{Archive: "a"}), tc.want, tc.brokers)
+			require.ErrorIs(t, r.Backups().Report(t.Context(), protocol.BackupReport{Archive: "a"}), tc.want, tc.brokers)
 			require.LessOrEqual(t, time.Since(start), backupReportTimeout)
-			require.ErrorIs(t, r.ReportBackup(t.Context(), protocol.BackupReport{}), partition.Malformed)
+			require.ErrorIs(t, r.Backups().Report(t.Context(), protocol.BackupReport{}), partition.Malformed)
 		})
 	}
 }

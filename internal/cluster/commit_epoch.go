@@ -39,16 +39,16 @@ func (r *Router) WithEpoch(groupName string, p offsets.PartitionCommit) offsets.
 // WithEpochs is [Router.WithEpoch] for the commits of a non-member. It leaves a reset unchanged if it
 // overrides a pending handover between a handler and a process: builds of release 0.9.0 warn of the
 // records that such a reset skips only if it has neither an epoch nor metadata.
-func (r *Router) WithEpochs(ctx context.Context, groupName string, ps []offsets.PartitionCommit) []offsets.PartitionCommit {
+func (gc GroupClient) WithEpochs(ctx context.Context, groupName string, ps []offsets.PartitionCommit) []offsets.PartitionCommit {
 	result := make([]offsets.PartitionCommit, len(ps))
 	for i, p := range ps {
-		result[i] = r.WithEpoch(groupName, p)
+		result[i] = gc.router.WithEpoch(groupName, p)
 	}
 	isReset := func(p offsets.PartitionCommit) bool { return p.Metadata == offsets.ResetMetadata }
 	if !slices.ContainsFunc(result, isReset) {
 		return result
 	}
-	pending := r.liveCommitsOfOtherKind(ctx, groupName)
+	pending := gc.liveCommitsOfOtherKind(ctx, groupName)
 	for i, p := range result {
 		if isReset(p) && pending[p.ID] {
 			result[i] = ps[i]
@@ -59,17 +59,17 @@ func (r *Router) WithEpochs(ctx context.Context, groupName string, ps []offsets.
 
 // liveCommitsOfOtherKind returns the partitions in which the process with a handler's name has the
 // progress, or the handler with a process's name. A group that cannot be described has none.
-func (r *Router) liveCommitsOfOtherKind(ctx context.Context, groupName string) map[partition.ID]bool {
+func (gc GroupClient) liveCommitsOfOtherKind(ctx context.Context, groupName string) map[partition.ID]bool {
 	other, isProcess := topics.CutInputGroup(groupName)
 	if !isProcess {
-		if _, hasInbox := r.View.Topic(topics.InboxTopic(groupName)); !hasInbox {
+		if _, hasInbox := gc.router.View.Topic(topics.InboxTopic(groupName)); !hasInbox {
 			return nil
 		}
 		other = topics.InputGroup(groupName)
 	}
 	ctx, cancel := context.WithTimeout(ctx, otherKindTimeout)
 	defer cancel()
-	info, _ := r.DescribeGroup(ctx, other)
+	info, _ := gc.Describe(ctx, other)
 	live := make(map[partition.ID]bool)
 	for _, c := range info.Commits {
 		live[c.ID] = !deploy.IsRetired(c.Commit.Metadata)

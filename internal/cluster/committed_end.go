@@ -41,8 +41,8 @@ func (r *Router) CommittedEnd(ctx context.Context, id partition.ID, info partiti
 }
 
 // CheckVerdict implements node.TransactionCoordinators.
-func (r *Router) CheckVerdict(ctx context.Context, req txn.VerdictRequest) (txn.VerdictResponse, error) {
-	return invokeCoordinatorOf(ctx, r, protocol.CheckVerdict, req, func(partitions int) partition.PartitionID {
+func (tc TransactionClient) CheckVerdict(ctx context.Context, req txn.VerdictRequest) (txn.VerdictResponse, error) {
+	return invokeCoordinatorOf(ctx, tc.router, protocol.CheckVerdict, req, func(partitions int) partition.PartitionID {
 		return txn.PartitionOfProducer(req.Producer.ID, partitions)
 	})
 }

@@ -50,9 +50,9 @@ func (r *Router) checkPartitionDamaged(ctx context.Context, t partition.Topic, p
 // checkTopicDamaged applies [Router.checkPartitionDamaged] to the first suspect partition of a
 // topic. One is enough, because the caller polls: it reaches a damaged partition once the intact
 // ones before it have leaders.
-func (r *Router) checkTopicDamaged(ctx context.Context, t partition.Topic) error {
+func (ta TopicAdmin) checkTopicDamaged(ctx context.Context, t partition.Topic) error {
 	if p := slices.IndexFunc(t.Partitions, (*partition.State).OnlyReplicaMayBeIncomplete); p >= 0 {
-		return r.checkPartitionDamaged(ctx, t, partition.PartitionID(p))
+		return ta.router.checkPartitionDamaged(ctx, t, partition.PartitionID(p))
 	}
 	return nil
 }
@@ -60,18 +60,18 @@ func (r *Router) checkTopicDamaged(ctx context.Context, t partition.Topic) error
 // ReplicaDamageReports asks the given brokers whether their replicas of a partition are damaged,
 // and returns the descriptions by broker. Brokers that are fenced or do not respond within 1 s are
 // omitted.
-func (r *Router) ReplicaDamageReports(ctx context.Context, id partition.ID, brokers []partition.BrokerID) map[partition.BrokerID]string {
+func (ba BrokerAdmin) ReplicaDamageReports(ctx context.Context, id partition.ID, brokers []partition.BrokerID) map[partition.BrokerID]string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	found := make(map[partition.BrokerID]string)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for _, b := range brokers {
-		if at, _ := r.View.Broker(b); at.Fenced {
+		if at, _ := ba.router.View.Broker(b); at.Fenced {
 			continue
 		}
 		wg.Go(func() {
-			if resp, err := r.Info(ctx, b, partition.InfoRequest{ID: id}); err == nil && resp.Damage != "" {
+			if resp, err := ba.router.Info(ctx, b, partition.InfoRequest{ID: id}); err == nil && resp.Damage != "" {
 				mu.Lock()
 				defer mu.Unlock()
 				found[b] = resp.Damage

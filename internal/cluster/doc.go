@@ -5,6 +5,9 @@
 // names no such broker, and cancels a call when newer metadata names a different one. It implements
 // the Cluster interfaces of the producer and the consumer.
 //
+// Other requests belong to a small client for each subject, such as [TopicAdmin], [GroupClient] and
+// [TransactionClient]. The router's methods in clients.go return them.
+//
 // The requests are declared in internal/protocol and served by internal/broker.
 //
 // # Source files

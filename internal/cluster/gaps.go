@@ -30,14 +30,14 @@ func isGap(b log.Batch) bool { return b.Count() == 0 && b.Next()-b.First() >= Mi
 
 // findGaps returns the sorted gaps within a range of stable offsets. It may miss those that are
 // small in comparison to the records around them, and returns what it has found if a read fails.
-func (r *Router) findGaps(ctx context.Context, topic string, id partition.ID, within offsetRange) (gaps []offsetRange) {
+func (gc GapClient) findGaps(ctx context.Context, topic string, id partition.ID, within offsetRange) (gaps []offsetRange) {
 	unknown := []offsetRange{within} // sorted by size
 	for misses := 0; misses < maxGapMisses && misses+len(gaps) < maxGapProbes; {
 		largest := unknown[len(unknown)-1]
 		if largest.size() < MinGap {
 			break
 		}
-		batches, err := r.FetchBatches(ctx, topic, id, largest.from+largest.size()/2, 1)
+		batches, err := gc.router.FetchBatches(ctx, topic, id, largest.from+largest.size()/2, 1)
 		if err != nil || len(batches) == 0 {
 			break
 		}
@@ -55,8 +55,8 @@ func (r *Router) findGaps(ctx context.Context, topic string, id partition.ID, wi
 }
 
 // OffsetsInGaps returns how many of the stable offsets in [from, to) are known to lie in gaps.
-func (r *Router) OffsetsInGaps(ctx context.Context, t partition.Topic, p partition.PartitionID, from, to log.Offset) log.Offset {
-	return offsetsFrom(from, r.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, to}))
+func (gc GapClient) OffsetsInGaps(ctx context.Context, t partition.Topic, p partition.PartitionID, from, to log.Offset) log.Offset {
+	return offsetsFrom(from, gc.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, to}))
 }
 
 // offsetsFrom counts the offsets of ranges that are at least from.
@@ -82,12 +82,12 @@ type Backlog struct {
 // GroupPosition returns the offset from which a group will read a partition. committed is -1 if it has
 // no commit there, and startTime is [group.Info.StartTime]. If the leader does not respond, the position
 // is too low at worst.
-func (r *Router) GroupPosition(ctx context.Context, id partition.ID, committed log.Offset, startTime int64) log.Offset {
-	st, _ := r.View.State(id)
+func (gc GapClient) GroupPosition(ctx context.Context, id partition.ID, committed log.Offset, startTime int64) log.Offset {
+	st, _ := gc.router.View.State(id)
 	if committed >= 0 || startTime == 0 || st.Leader == partition.NoBroker {
 		return max(committed, 0)
 	}
-	resp, err := r.FindTime(ctx, st.Leader, partition.FindTimeRequest{ID: id, Time: startTime})
+	resp, err := gc.router.FindTime(ctx, st.Leader, partition.FindTimeRequest{ID: id, Time: startTime})
 	if err != nil || resp.Code != partition.OK {
 		return 0
 	}
@@ -98,9 +98,9 @@ func (r *Router) GroupPosition(ctx context.Context, id partition.ID, committed l
 // if there is a sign of them: a gap, a marker, an aborted batch, or b.ExpectEmpty. inGaps counts those
 // that it leaves out after that record. All offsets from the stable one on count, because they cannot
 // be read yet. If reads fail, the lag is too high at worst.
-func (r *Router) Lag(ctx context.Context, t partition.Topic, p partition.PartitionID, b Backlog) (lag, inGaps log.Offset) {
+func (gc GapClient) Lag(ctx context.Context, t partition.Topic, p partition.PartitionID, b Backlog) (lag, inGaps log.Offset) {
 	from := max(b.From, b.Visible)
-	gaps := r.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, b.Stable})
+	gaps := gc.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, b.Stable})
 	for _, gap := range gaps {
 		if gap.from == from {
 			from = gap.to
@@ -108,7 +108,7 @@ func (r *Router) Lag(ctx context.Context, t partition.Topic, p partition.Partiti
 	}
 	// The leader's search is bounded, so it may have stopped early if it has skipped more than a marker.
 	if from < b.Stable && (b.ExpectEmpty || len(gaps) > 0 || b.Visible > b.From+1) {
-		from = r.nextRecordOffset(ctx, t.Config.Name, p, from, b.Stable)
+		from = gc.nextRecordOffset(ctx, t.Config.Name, p, from, b.Stable)
 	}
 	inGaps = offsetsFrom(from, gaps)
 	return max(b.End-from-inGaps, 0), inGaps
@@ -116,8 +116,8 @@ func (r *Router) Lag(ctx context.Context, t partition.Topic, p partition.Partiti
 
 // nextRecordOffset returns the first offset in [from, end) that has a record, or end. If the
 // partition cannot be read, it returns from.
-func (r *Router) nextRecordOffset(ctx context.Context, topic string, p partition.PartitionID, from, end log.Offset) log.Offset {
-	for rec, err := range r.Range(ctx, topic, p, from, end) {
+func (gc GapClient) nextRecordOffset(ctx context.Context, topic string, p partition.PartitionID, from, end log.Offset) log.Offset {
+	for rec, err := range gc.router.Range(ctx, topic, p, from, end) {
 		if err != nil {
 			return from
 		}

@@ -56,7 +56,7 @@ func TestFindGapsTakesFewReads(t *testing.T) {
 			resp := partition.ReadResponse{Partitions: []partition.ReadAnswer{{HighWatermark: tc.end}}}
 			return protocol.Read.ResponseFrame(resp, [][]byte{batchAt(req.Partitions[0].From, tc.gaps)}), nil
 		})
-		require.Equal(t, tc.gaps, r.findGaps(t.Context(), "t", partition.ID{Topic: topic.ID}, offsetRange{0, tc.end}), tc.name)
+		require.Equal(t, tc.gaps, r.Gaps().findGaps(t.Context(), "t", partition.ID{Topic: topic.ID}, offsetRange{0, tc.end}), tc.name)
 		require.Equal(t, tc.reads, reads, tc.name)
 	}
 }

@@ -51,7 +51,7 @@ func TestCommitsBlockedByTooFewReachableReplicas(t *testing.T) {
 				}, nil)
 				require.NoError(t, err)
 				v.disconnected.Store(tt.outOfTouch)
-				require.Equal(t, tt.want, r.OffsetCommitsBlocked(t.Context(), tt.group))
+				require.Equal(t, tt.want, r.Groups().OffsetCommitsBlocked(t.Context(), tt.group))
 			})
 		})
 	}

@@ -20,8 +20,8 @@ type Subscription struct {
 }
 
 // Subscriptions describes all groups that the client can list, except those of schedulers. The view should be current.
-func (r *Router) Subscriptions(ctx context.Context) ([]Subscription, error) {
-	names, err := r.GroupNames(ctx)
+func (gc GroupClient) Subscriptions(ctx context.Context) ([]Subscription, error) {
+	names, err := gc.Names(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -31,8 +31,8 @@ func (r *Router) Subscriptions(ctx context.Context) ([]Subscription, error) {
 	})
 	all := make([]Subscription, len(names))
 	parallel.ForEach(len(names), parallel.MaxRequests, func(i int) {
-		info, err := r.DescribeReader(ctx, names[i])
-		all[i] = Subscription{Group: names[i], Topics: r.topicsOf(info)}
+		info, err := gc.DescribeReader(ctx, names[i])
+		all[i] = Subscription{Group: names[i], Topics: gc.topicsOf(info)}
 		if err != nil && !errors.Is(err, partition.UnknownGroup) {
 			all[i].Err = fmt.Errorf("group %q: %w", names[i], err)
 		}
@@ -40,12 +40,12 @@ func (r *Router) Subscriptions(ctx context.Context) ([]Subscription, error) {
 	return all, nil
 }
 
-func (r *Router) topicsOf(info group.Info) (names []string) {
+func (gc GroupClient) topicsOf(info group.Info) (names []string) {
 	for _, m := range info.Members {
 		names = append(names, m.Topics...)
 	}
 	for _, c := range info.Commits {
-		if t, ok := r.View.TopicByID(c.ID.Topic); ok {
+		if t, ok := gc.router.View.TopicByID(c.ID.Topic); ok {
 			names = append(names, t.Config.Name)
 		}
 	}

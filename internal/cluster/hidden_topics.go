@@ -92,7 +92,7 @@ func (r *Router) CheckNoTopicHidden() error {
 // since this call. Unlike a denial at the start, that is worth waiting out. Once enforcement is off, only the
 // first denial can still be from the ACLs.
 func (r *Router) WatchRevocation() func(error) bool {
-	if !r.isSubjectToACLs() {
+	if !r.ACLs().isSubjectToACLs() {
 		return func(error) bool { return false }
 	}
 	initial := r.Image().ACLsChangedAt

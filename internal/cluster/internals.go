@@ -55,7 +55,7 @@ type ClientInternals struct {
 	// LeaveGroups closes the client's consumers and transactors, as the first step of a broker's Shutdown
 	// does. Its error has the last commits that were lost.
 	LeaveGroups func(context.Context) error
-	// Policy is [Router.Policy].
+	// Policy is [ACLClient.Policy].
 	Policy func(context.Context) (*acl.Policy, error)
 }
 

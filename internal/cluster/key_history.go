@@ -19,14 +19,14 @@ import (
 // element.
 func (s Scanner) History(ctx context.Context, topic string, key []byte, from log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
-		id, err := s.Router.partitionOfKey(ctx, topic, key)
+		id, err := s.Router.Keys().partitionOfKey(ctx, topic, key)
 		if err == nil {
 			err = AwaitBufferedOutput(ctx, topic)
 		}
 		req := keyhistory.Request{ID: id, Key: key, From: max(from, 0), Until: keyhistory.NoLimit}
 		for err == nil && req.From < req.Until {
 			var resp keyhistory.Response
-			if resp, err = s.Router.readHistoryPage(ctx, topic, req); err != nil {
+			if resp, err = s.Router.Keys().readHistoryPage(ctx, topic, req); err != nil {
 				break
 			}
 			for _, r := range resp.Records {
@@ -48,8 +48,8 @@ func (s Scanner) History(ctx context.Context, topic string, key []byte, from log
 }
 
 // partitionOfKey returns the partition that has the history of a key.
-func (r *Router) partitionOfKey(ctx context.Context, topic string, key []byte) (partition.ID, error) {
-	t, err := r.FindFor(ctx, topic, acl.Read)
+func (kc KeyClient) partitionOfKey(ctx context.Context, topic string, key []byte) (partition.ID, error) {
+	t, err := kc.router.FindFor(ctx, topic, acl.Read)
 	switch {
 	case err != nil:
 	case !t.Config.KeyHistory:
@@ -64,15 +64,15 @@ func (r *Router) partitionOfKey(ctx context.Context, topic string, key []byte) (
 }
 
 // readHistoryPage retries a request until the partition's leader has served it.
-func (r *Router) readHistoryPage(ctx context.Context, topic string, req keyhistory.Request) (resp keyhistory.Response, err error) {
+func (kc KeyClient) readHistoryPage(ctx context.Context, topic string, req keyhistory.Request) (resp keyhistory.Response, err error) {
 	var timer AttemptTimer
-	err = r.AskLeader(ctx, topic, req.ID.Partition, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+	err = kc.router.AskLeader(ctx, topic, req.ID.Partition, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
 		if found != req.ID {
 			return partition.TopicDeleted, nil
 		}
 		ctx, stop := timer.Start(ctx)
 		defer stop()
-		resp, err = invoke(ctx, r, protocol.ReadKeyHistory, leader, req, r.sameLeader(req.ID, leader))
+		resp, err = invoke(ctx, kc.router, protocol.ReadKeyHistory, leader, req, kc.router.sameLeader(req.ID, leader))
 		return resp.Code, err
 	})
 	return resp, err

@@ -36,20 +36,20 @@ type KeyResult struct {
 	LiveKeys int64 // the number of keys with a value, if the query has CountKeys
 }
 
-// HasKeyIndex reports whether the cluster serves [Router.LookUpKeys], according to the client's metadata.
+// HasIndex reports whether the cluster serves [KeyClient.LookUp], according to the client's metadata.
 // Apache Kafka does not, and reports level 1.
-func (r *Router) HasKeyIndex() bool {
-	level := r.MetadataLevel()
-	if hidden := testhook.KeyIndexHidden.Load(); hidden != nil && (*hidden)(r.View.Cluster(), level) {
+func (kc KeyClient) HasIndex() bool {
+	level := kc.router.MetadataLevel()
+	if hidden := testhook.KeyIndexHidden.Load(); hidden != nil && (*hidden)(kc.router.View.Cluster(), level) {
 		return false
 	}
 	return level >= partition.LevelOfKeyIndex
 }
 
-// LookUpKeys reads a compacted partition by key. It waits for a leader, for the transactions below q.MinOffset and for
+// LookUp reads a compacted partition by key. It waits for a leader, for the transactions below q.MinOffset and for
 // the leader's index. If the log ends below q.MinOffset, the error matches [partition.OutOfRange]. If the leader
 // has no space for the index, and the keys change while it counts them, the error matches [partition.DiskFull].
-func (r *Router) LookUpKeys(ctx context.Context, topic string, id partition.ID, q KeyQuery) (KeyResult, error) {
+func (kc KeyClient) LookUp(ctx context.Context, topic string, id partition.ID, q KeyQuery) (KeyResult, error) {
 	result := KeyResult{Records: make([]log.Record, len(q.Keys))}
 	pending := make([]int, len(q.Keys))
 	for i := range pending {
@@ -58,7 +58,7 @@ func (r *Router) LookUpKeys(ctx context.Context, topic string, id partition.ID, 
 	req := keylookup.Request{ID: id, MinOffset: q.MinOffset, CountKeys: q.CountKeys, SkipUndecided: q.SkipUndecided}
 	for limit := keylookup.MaxKeys; len(pending) > 0 || req.CountKeys; req.CountKeys = false {
 		req.Keys = keysOfNextRequest(q.Keys, pending[:min(len(pending), limit)])
-		resp, err := r.sendKeyLookup(ctx, topic, req)
+		resp, err := kc.sendKeyLookup(ctx, topic, req)
 		if err != nil {
 			return KeyResult{}, err
 		}
@@ -94,18 +94,18 @@ func keysOfNextRequest(all [][]byte, indexes []int) (keys [][]byte) {
 }
 
 // sendKeyLookup retries a request until the partition's leader has served it.
-func (r *Router) sendKeyLookup(ctx context.Context, topic string, req keylookup.Request) (resp keylookup.Response, err error) {
+func (kc KeyClient) sendKeyLookup(ctx context.Context, topic string, req keylookup.Request) (resp keylookup.Response, err error) {
 	var timer AttemptTimer
-	err = r.AskLeader(ctx, topic, req.ID.Partition, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+	err = kc.router.AskLeader(ctx, topic, req.ID.Partition, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
 		if found != req.ID {
 			return partition.TopicDeleted, nil
 		}
-		if t, exists := r.View.TopicByID(req.ID.Topic); exists && !t.Config.Compact {
+		if t, exists := kc.router.View.TopicByID(req.ID.Topic); exists && !t.Config.Compact {
 			return partition.InvalidTopic, nil
 		}
 		ctx, stop := timer.Start(ctx)
 		defer stop()
-		resp, err = invoke(ctx, r, protocol.LookUpKeys, leader, req, r.sameLeader(req.ID, leader))
+		resp, err = invoke(ctx, kc.router, protocol.LookUpKeys, leader, req, kc.router.sameLeader(req.ID, leader))
 		if err == nil && resp.Code == partition.OK && len(resp.Records) != len(req.Keys) {
 			err = fmt.Errorf("broker %d has returned %d records for %d keys", leader, len(resp.Records), len(req.Keys))
 		}

@@ -45,11 +45,11 @@ func (k *kafkaPatternRouter) WatchMatches(ctx context.Context, update func(names
 }
 
 func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
-	if _, err := k.DescribeGroup(ctx, k.group); !errors.Is(err, partition.UnknownGroup) {
+	if _, err := k.Groups().Describe(ctx, k.group); !errors.Is(err, partition.UnknownGroup) {
 		return err
 	}
 	// Kafka still lists a group without members and offsets until its next periodic cleanup.
-	listed, err := k.GroupNames(ctx)
+	listed, err := k.Groups().Names(ctx)
 	if err != nil && !errors.Is(err, partition.Denied) || slices.Contains(listed, k.group) {
 		return err
 	}
@@ -75,7 +75,7 @@ func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
 		k.logger.Warn("new group has no topic to commit; if it stops, Kafka forgets its start", "remedy", "use StartEarliest, or create a matching topic")
 		return nil
 	}
-	return k.CommitFor(ctx, k.group, ends)
+	return k.Groups().CommitFor(ctx, k.group, ends)
 }
 
 // startOffset returns where a partition ended when the consumer was created, or -1 if the topic is

@@ -10,14 +10,14 @@ import (
 
 // Repair sends a request to the sole replica of a partition, once. The broker may read its whole log
 // before it responds.
-func (r *Router) Repair(ctx context.Context, req repair.Request, batches []byte) (resp repair.Response, err error) {
-	st, ok := r.routingState(req.ID)
+func (bc BackupClient) Repair(ctx context.Context, req repair.Request, batches []byte) (resp repair.Response, err error) {
+	st, ok := bc.router.routingState(req.ID)
 	if !ok || st.Leader == partition.NoBroker {
 		return resp, partition.NotAvailable
 	}
 	f := protocol.Repair.RequestFrame(req)
 	f.Data = [][]byte{batches}
-	if f, err = r.call(ctx, st.Leader, f, r.sameLeader(req.ID, st.Leader)); err != nil {
+	if f, err = bc.router.call(ctx, st.Leader, f, bc.router.sameLeader(req.ID, st.Leader)); err != nil {
 		return resp, err
 	}
 	if resp, err = protocol.Repair.DecodeResponse(f.Head); err == nil && resp.Code != partition.OK {

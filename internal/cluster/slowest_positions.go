@@ -20,17 +20,17 @@ const positionRequestTimeout = 5 * time.Second
 
 // SlowestPositions describes each group once, and returns the lowest positions. logEnd returns the
 // present end of a partition's log, or false if the caller needs no unhandled offset for it.
-func (r *Router) SlowestPositions(ctx context.Context, logEnd func(partition.ID) (log.Offset, bool)) (group.Positions, error) {
+func (gc GroupClient) SlowestPositions(ctx context.Context, logEnd func(partition.ID) (log.Offset, bool)) (group.Positions, error) {
 	listCtx, cancel := context.WithTimeout(ctx, positionRequestTimeout)
 	defer cancel()
-	names, err := r.GroupNames(listCtx)
+	names, err := gc.Names(listCtx)
 	if err != nil {
 		return group.Positions{}, err
 	}
 	var mu sync.Mutex
 	slowest := group.Positions{Unread: make(map[partition.ID]log.Offset), Unhandled: make(map[partition.ID]group.Position)}
 	err = parallel.Do(ctx, names, func(ctx context.Context, name string) error {
-		unread, unhandled, err := r.positionsOf(ctx, name, logEnd)
+		unread, unhandled, err := gc.positionsOf(ctx, name, logEnd)
 		if err != nil {
 			return fmt.Errorf("group %q: %w", name, err)
 		}
@@ -53,25 +53,25 @@ func (r *Router) SlowestPositions(ctx context.Context, logEnd func(partition.ID)
 }
 
 // positionsOf returns one group's share of [group.Positions].
-func (r *Router) positionsOf(ctx context.Context, name string, logEnd func(partition.ID) (log.Offset, bool)) (unread, unhandled map[partition.ID]log.Offset, _ error) {
+func (gc GroupClient) positionsOf(ctx context.Context, name string, logEnd func(partition.ID) (log.Offset, bool)) (unread, unhandled map[partition.ID]log.Offset, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, positionRequestTimeout)
 	defer cancel()
-	info, err := r.DescribeGroup(ctx, name)
+	info, err := gc.Describe(ctx, name)
 	if errors.Is(err, partition.UnknownGroup) { // deleted since it was listed
 		return nil, nil, nil
 	} else if err != nil {
 		return nil, nil, err
 	}
 	unhandled = make(map[partition.ID]log.Offset)
-	for id, first := range info.FirstUnhandled(r.View) {
+	for id, first := range info.FirstUnhandled(gc.router.View) {
 		end, wanted := logEnd(id)
 		if !wanted {
 			continue
 		}
-		t, _ := r.View.TopicByID(id.Topic)
-		offset := r.GroupPosition(ctx, id, first.Offset, info.StartTime)
+		t, _ := gc.router.View.TopicByID(id.Topic)
+		offset := gc.router.Gaps().GroupPosition(ctx, id, first.Offset, info.StartTime)
 		// After an unclean election, the group returns to the first record that has replaced a lost one.
-		offset, err = r.ValidateOffset(ctx, t.Config.Name, id, offset, first.Epoch)
+		offset, err = gc.router.ValidateOffset(ctx, t.Config.Name, id, offset, first.Epoch)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -80,12 +80,12 @@ func (r *Router) positionsOf(ctx context.Context, name string, logEnd func(parti
 		}
 		unhandled[id] = offset
 	}
-	return r.unreadOffsets(info), unhandled, nil
+	return gc.unreadOffsets(info), unhandled, nil
 }
 
 // unreadOffsets returns a group's position in each partition of the topics that it has commits for or
 // subscribes to. Without a commit, that is 0.
-func (r *Router) unreadOffsets(info group.Info) map[partition.ID]log.Offset {
+func (gc GroupClient) unreadOffsets(info group.Info) map[partition.ID]log.Offset {
 	positions := make(map[partition.ID]log.Offset)
 	addTopic := func(t partition.Topic, exists bool) {
 		if _, added := positions[partition.ID{Topic: t.ID}]; exists && !added {
@@ -96,11 +96,11 @@ func (r *Router) unreadOffsets(info group.Info) map[partition.ID]log.Offset {
 	}
 	for _, m := range info.Members {
 		for _, name := range m.Topics {
-			addTopic(r.View.Topic(name))
+			addTopic(gc.router.View.Topic(name))
 		}
 	}
 	for _, c := range info.Commits {
-		addTopic(r.View.TopicByID(c.ID.Topic))
+		addTopic(gc.router.View.TopicByID(c.ID.Topic))
 		positions[c.ID] = c.Commit.Offset
 	}
 	return positions

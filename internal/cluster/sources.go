@@ -18,12 +18,12 @@ func (r *Router) TopicConfig(name string) (partition.TopicConfig, bool) {
 //
 // It returns none during a resize, which changes one topic after another. A new topic would otherwise
 // keep an outdated MinISR, or wait for brokers that are leaving.
-func (r *Router) ReplicationSources(entries ...string) (sources []partition.TopicConfig) {
-	if r.Resize().InProgress() {
+func (ta TopicAdmin) ReplicationSources(entries ...string) (sources []partition.TopicConfig) {
+	if ta.router.Resize().InProgress() {
 		return nil
 	}
-	exists := func(name string) bool { _, ok := r.View.Topic(name); return ok }
-	for _, t := range r.View.Topics() {
+	exists := func(name string) bool { _, ok := ta.router.View.Topic(name); return ok }
+	for _, t := range ta.router.View.Topics() {
 		name := t.Config.Name
 		if topics.IsInternal(name) || !topics.MatchAny(entries, name) {
 			continue

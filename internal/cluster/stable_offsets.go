@@ -9,7 +9,7 @@ import (
 )
 
 // StableOffsets returns a group's commits to a client that is not its member. Unlike
-// [Router.DescribeGroup], it fails while a transaction may still change one of them. It does not retry.
+// [GroupClient.Describe], it fails while a transaction may still change one of them. It does not retry.
 func StableOffsets(ctx context.Context, r *Router, group string, ids []partition.ID) ([]offsets.FetchAnswer, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lostRequestTimeout, errRequestLost)
 	defer cancel()

@@ -6,24 +6,24 @@ import (
 	"github.com/samsalog/samsa/partition/acl"
 )
 
-// StoredPolicy is [Router.Policy] for a broker's own client that must not wait. Unless current is true, the
+// StoredPolicy is [ACLClient.Policy] for a broker's own client that must not wait. Unless current is true, the
 // policy may be arbitrarily old.
 //
 // One rule holds for both ports, the page and the probes. Metadata and a broker's status are shown under the
 // policy in that same metadata, however old, so that a cluster without a quorum can be diagnosed. Records,
 // groups, transactions and all changes need a policy that has been current.
-func (r *Router) StoredPolicy() (policy *acl.Policy, current bool) {
-	if v, ok := r.View.(localPolicyView); ok {
+func (ac ACLClient) StoredPolicy() (policy *acl.Policy, current bool) {
+	if v, ok := ac.router.View.(localPolicyView); ok {
 		return v.ACLs()
 	}
 	return nil, false
 }
 
-// MetadataPolicy is [Router.StoredPolicy] for any client. It needs no controller.
-func (r *Router) MetadataPolicy(ctx context.Context) (*acl.Policy, error) {
-	if _, local := r.View.(localPolicyView); !local && !r.View.Image().ACLsEnforced {
+// MetadataPolicy is [ACLClient.StoredPolicy] for any client. It needs no controller.
+func (ac ACLClient) MetadataPolicy(ctx context.Context) (*acl.Policy, error) {
+	if _, local := ac.router.View.(localPolicyView); !local && !ac.router.View.Image().ACLsEnforced {
 		return nil, nil
 	}
-	policy, _, err := r.CachedACLs(ctx)
+	policy, _, err := ac.Cached(ctx)
 	return policy, err
 }

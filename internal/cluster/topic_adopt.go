@@ -15,33 +15,33 @@ import (
 //
 // It changes only a topic that has never had a record, because any other is the application's. Partitions cannot be
 // removed, so the group uses only the first one.
-func (r *Router) Adopt(ctx context.Context, name string) (adopted bool, err error) {
+func (ta TopicAdmin) Adopt(ctx context.Context, name string) (adopted bool, err error) {
 	_, role := topics.ParseName(name)
 	want := role.Settings(name)
 	isAdopted := func() bool {
-		t, _ := r.View.Topic(name)
+		t, _ := ta.router.View.Topic(name)
 		return t.Config.MaxBatchBytes >= want.MaxBatchBytes && t.Config.Compact == want.Compact
 	}
 	if isAdopted() {
 		return true, nil
 	}
-	if err := r.Sync(ctx); err != nil {
+	if err := ta.router.Sync(ctx); err != nil {
 		return false, err
 	}
-	t, exists := r.View.Topic(name)
+	t, exists := ta.router.View.Topic(name)
 	if !exists || t.Config.Compact && !want.Compact {
 		return false, nil
 	}
-	unused, err := r.IsUnused(ctx, t)
+	unused, err := ta.IsUnused(ctx, t)
 	if err != nil {
 		return false, err
 	}
 	if !unused { // the records may be those of a member or a coordinator that was faster
-		err = r.Sync(ctx)
+		err = ta.router.Sync(ctx)
 		return err == nil && isAdopted(), err
 	}
 	change := partition.TopicConfig{Name: name, Compact: want.Compact, MaxBatchBytes: max(t.Config.MaxBatchBytes, want.MaxBatchBytes)}
-	_, err = SendAdminRequest(ctx, r, fmt.Sprintf("alter topic %q", name), protocol.AlterTopic, func(seen log.Offset) partition.AlterTopicRequest {
+	_, err = SendAdminRequest(ctx, ta.router, fmt.Sprintf("alter topic %q", name), protocol.AlterTopic, func(seen log.Offset) partition.AlterTopicRequest {
 		return partition.AlterTopicRequest{Seen: seen, Topic: t.ID, Config: change}
 	})
 	return err == nil, err

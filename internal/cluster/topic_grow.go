@@ -11,34 +11,34 @@ import (
 	"github.com/samsalog/samsa/partition/topics"
 )
 
-// AddPartitions is [Router.Grow] for applications. It refuses what [Router.CheckGrowth] refuses.
-func (r *Router) AddPartitions(ctx context.Context, topic string, total int) error {
+// AddPartitions is [TopicAdmin.Grow] for applications. It refuses what [TopicAdmin.CheckGrowth] refuses.
+func (ta TopicAdmin) AddPartitions(ctx context.Context, topic string, total int) error {
 	op := addPartitionsOp(topic)
-	found, err := r.FindUserTopicFor(ctx, op, topic, acl.Alter)
+	found, err := ta.FindUserTopicFor(ctx, op, topic, acl.Alter)
 	if err != nil {
 		return err
 	}
-	if err := r.CheckGrowth(ctx, found, total); err != nil {
+	if err := ta.CheckGrowth(ctx, found, total); err != nil {
 		return err
 	}
-	return r.grow(ctx, found, total)
+	return ta.grow(ctx, found, total)
 }
 
 // CheckGrowth returns an error if more partitions would separate the keys of a compacted topic from
 // their values. Compaction works per partition, so a later tombstone would not delete them.
 //
 // A state and a wait topic may grow, because their handlers keep each key in its partition.
-func (r *Router) CheckGrowth(ctx context.Context, t partition.Topic, total int) error {
+func (ta TopicAdmin) CheckGrowth(ctx context.Context, t partition.Topic, total int) error {
 	name := t.Config.Name
 	if !t.Config.Compact || total <= len(t.Partitions) {
 		return nil
 	}
 	_, role := topics.ParseName(name)
-	_, isState := r.View.Topic(topics.StateOwnerTopic(name))
+	_, isState := ta.router.View.Topic(topics.StateOwnerTopic(name))
 	if isState || role == topics.Wait {
 		return nil
 	}
-	unused, err := r.IsUnused(ctx, t)
+	unused, err := ta.IsUnused(ctx, t)
 	if err == nil && !unused {
 		err = fmt.Errorf("%w: it is compacted and has records, so keys would move away from their values, "+
 			"and deleted ones would come back; copy the records to a new topic with more partitions", partition.InvalidTopic)
@@ -47,27 +47,27 @@ func (r *Router) CheckGrowth(ctx context.Context, t partition.Topic, total int) 
 }
 
 // Grow raises the number of partitions of any topic to total, and waits for their leaders.
-func (r *Router) Grow(ctx context.Context, topic string, total int) error {
+func (ta TopicAdmin) Grow(ctx context.Context, topic string, total int) error {
 	op := addPartitionsOp(topic)
-	if err := r.AwaitRestored(ctx, topic); err != nil {
+	if err := ta.router.AwaitRestored(ctx, topic); err != nil {
 		return WrapError(op, err)
 	}
-	found, err := r.FindUserTopicFor(ctx, op, topic, acl.Alter)
+	found, err := ta.FindUserTopicFor(ctx, op, topic, acl.Alter)
 	if err != nil {
 		return err
 	}
-	return r.grow(ctx, found, total)
+	return ta.grow(ctx, found, total)
 }
 
-func (r *Router) grow(ctx context.Context, t partition.Topic, total int) error {
+func (ta TopicAdmin) grow(ctx context.Context, t partition.Topic, total int) error {
 	op := addPartitionsOp(t.Config.Name)
-	resp, err := SendAdminRequest(ctx, r, op, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {
+	resp, err := SendAdminRequest(ctx, ta.router, op, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {
 		return partition.AddPartitionsRequest{Seen: seen, Topic: t.ID, Total: total}
 	}, partition.InvalidReplicas)
 	if err != nil {
 		return err
 	}
-	return WrapError(op+": wait for leaders", r.AwaitLeaders(ctx, t.ID, resp.Offset))
+	return WrapError(op+": wait for leaders", ta.AwaitLeaders(ctx, t.ID, resp.Offset))
 }
 
 func addPartitionsOp(topic string) string {

@@ -8,62 +8,62 @@ import (
 	"github.com/samsalog/samsa/partition/topics"
 )
 
-// TopicNames returns the sorted names of the topics that existed at the time of the call, except
+// Names returns the sorted names of the topics that existed at the time of the call, except
 // internal ones.
-func (r *Router) TopicNames(ctx context.Context) ([]string, error) {
-	err := r.AwaitRestored(ctx)
+func (ta TopicAdmin) Names(ctx context.Context) ([]string, error) {
+	err := ta.router.AwaitRestored(ctx)
 	if err == nil {
-		err = r.Sync(ctx)
+		err = ta.router.Sync(ctx)
 	}
 	if err != nil {
 		return nil, WrapError("list topics", err)
 	}
-	return r.cachedTopicNames(), nil
+	return ta.cachedTopicNames(), nil
 }
 
 // PartitionCount returns the number of partitions that a topic had at the time of the call.
-func (r *Router) PartitionCount(ctx context.Context, name string) (int, error) {
+func (ta TopicAdmin) PartitionCount(ctx context.Context, name string) (int, error) {
 	op := fmt.Sprintf("list the partitions of topic %.300q", name)
-	err := r.AwaitRestored(ctx, name)
+	err := ta.router.AwaitRestored(ctx, name)
 	if err == nil && partition.CheckName(name) == nil { // otherwise Find fails at once
-		err = r.Sync(ctx)
+		err = ta.router.Sync(ctx)
 	}
 	if err != nil {
 		return 0, WrapError(op, err)
 	}
-	found, err := r.Find(ctx, name)
+	found, err := ta.router.Find(ctx, name)
 	return len(found.Partitions), WrapError(op, err)
 }
 
-// KnownTopicNames is like [Router.TopicNames], but falls back to the cached metadata if no controller
+// KnownNames is like [TopicAdmin.Names], but falls back to the cached metadata if no controller
 // responds within 5 s. It is for callers that must continue in an outage, and tolerate missing names.
-func (r *Router) KnownTopicNames() []string {
-	r.refreshTopics()
-	return r.cachedTopicNames()
+func (ta TopicAdmin) KnownNames() []string {
+	ta.refreshTopics()
+	return ta.cachedTopicNames()
 }
 
-// KnownPartitionCount is like [Router.PartitionCount], with the fallback of [Router.KnownTopicNames].
+// KnownPartitionCount is like [TopicAdmin.PartitionCount], with the fallback of [TopicAdmin.KnownNames].
 // It returns 0 for a topic that the client does not know.
-func (r *Router) KnownPartitionCount(name string) int {
+func (ta TopicAdmin) KnownPartitionCount(name string) int {
 	if partition.CheckName(name) == nil {
-		r.refreshTopics()
+		ta.refreshTopics()
 	}
-	found, _ := r.View.Topic(name)
+	found, _ := ta.router.View.Topic(name)
 	return len(found.Partitions)
 }
 
 // refreshTopics waits for a recovery only if a controller responds. Otherwise the broker may need a
 // port that the caller has yet to open.
-func (r *Router) refreshTopics() {
-	r.SyncMetadataBestEffort()
-	if !r.lastSyncFailed.Load() {
-		_ = r.AwaitRecovery(r.ctx) // the App reports a failure
+func (ta TopicAdmin) refreshTopics() {
+	ta.router.SyncMetadataBestEffort()
+	if !ta.router.lastSyncFailed.Load() {
+		_ = ta.router.AwaitRecovery(ta.router.ctx) // the App reports a failure
 	}
 }
 
-func (r *Router) cachedTopicNames() []string {
+func (ta TopicAdmin) cachedTopicNames() []string {
 	var names []string
-	for _, t := range r.View.Topics() {
+	for _, t := range ta.router.View.Topics() {
 		if !topics.IsInternal(t.Config.Name) {
 			names = append(names, t.Config.Name)
 		}

@@ -9,14 +9,14 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// ReplaceTopicConfig replaces the Config and KafkaConfigs of a topic by those that edit returns. The
+// ReplaceConfig replaces the Config and KafkaConfigs of a topic by those that edit returns. The
 // change is atomic: if the topic is no longer the one that edit was given, edit is called again with
 // newer metadata. An error of edit is returned unwrapped, and only if it applies to the current topic.
-func (r *Router) ReplaceTopicConfig(ctx context.Context, topic partition.Topic, edit func(partition.Topic) (partition.Topic, error)) error {
+func (ta TopicAdmin) ReplaceConfig(ctx context.Context, topic partition.Topic, edit func(partition.Topic) (partition.Topic, error)) error {
 	var editErr error
 	op := fmt.Sprintf("alter topic %q", topic.Config.Name)
-	_, err := SendAdminRequest(ctx, r, op, protocol.ReplaceTopicConfig, func(seen log.Offset) partition.ReplaceTopicConfigRequest {
-		if latest, ok := r.View.TopicByID(topic.ID); ok {
+	_, err := SendAdminRequest(ctx, ta.router, op, protocol.ReplaceTopicConfig, func(seen log.Offset) partition.ReplaceTopicConfigRequest {
+		if latest, ok := ta.router.View.TopicByID(topic.ID); ok {
 			topic = latest
 		}
 		var next partition.Topic

@@ -9,8 +9,8 @@ import (
 
 // IsUnused reports whether no record has ever been written to a topic, or is about to be restored into it. It
 // waits for a missing leader only if all other partitions are unused.
-func (r *Router) IsUnused(ctx context.Context, t partition.Topic) (bool, error) {
-	if r.RestoreMark(t.ID) != "" {
+func (ta TopicAdmin) IsUnused(ctx context.Context, t partition.Topic) (bool, error) {
+	if ta.router.RestoreMark(t.ID) != "" {
 		return false, nil
 	}
 	var led, offline []partition.PartitionID
@@ -22,7 +22,7 @@ func (r *Router) IsUnused(ctx context.Context, t partition.Topic) (bool, error) 
 		}
 	}
 	isUsed := func(ctx context.Context, p partition.PartitionID) (bool, error) {
-		id, info, err := r.LatestInfo(ctx, t.Config.Name, p)
+		id, info, err := ta.router.LatestInfo(ctx, t.Config.Name, p)
 		return id.Topic != t.ID || info.End != 0, err
 	}
 	for _, partitions := range [][]partition.PartitionID{led, offline} {

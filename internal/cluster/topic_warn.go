@@ -8,14 +8,14 @@ import (
 
 // WarnSuspiciousSettings logs the settings of a successful create or alter request that are legal
 // but almost certainly mistakes.
-func (r *Router) WarnSuspiciousSettings(requested partition.TopicConfig) {
-	topic, ok := r.View.Topic(requested.Name)
+func (ta TopicAdmin) WarnSuspiciousSettings(requested partition.TopicConfig) {
+	topic, ok := ta.router.View.Topic(requested.Name)
 	if !ok {
 		return
 	}
 	actual := topic.Config
 	warn := func(message, setting string, value any, remedy string) {
-		r.Logger.Warn(message, "topic", actual.Name, "setting", setting, "value", value, "remedy", remedy)
+		ta.router.Logger.Warn(message, "topic", actual.Name, "setting", setting, "value", value, "remedy", remedy)
 	}
 	const (
 		noEffect  = "topic setting has no effect"
@@ -56,9 +56,9 @@ func (r *Router) WarnSuspiciousSettings(requested partition.TopicConfig) {
 }
 
 // WarnRepartitioned logs that the keys of a compacted topic now map to other partitions.
-func (r *Router) WarnRepartitioned(before partition.TopicConfig, total int) {
+func (ta TopicAdmin) WarnRepartitioned(before partition.TopicConfig, total int) {
 	if before.Compact && total > before.Partitions {
-		r.Logger.Warn("partitions added to a compacted topic; keys that move keep their old value in the old partition",
+		ta.router.Logger.Warn("partitions added to a compacted topic; keys that move keep their old value in the old partition",
 			"topic", before.Name, "from", before.Partitions, "to", total,
 			"remedy", "copy the records to a new topic, or send a tombstone to each moved key's old partition with the Manual partitioner")
 	}

@@ -23,14 +23,14 @@ const (
 )
 
 // DeliverMarker implements group.TransactionPeers.
-func (r *Router) DeliverMarker(ctx context.Context, to txn.Participant, m log.Marker) error {
-	return r.deliverMarker(ctx, txn.MarkRequest{Participant: to, Marker: m})
+func (tc TransactionClient) DeliverMarker(ctx context.Context, to txn.Participant, m log.Marker) error {
+	return tc.deliverMarker(ctx, txn.MarkRequest{Participant: to, Marker: m})
 }
 
 // DeliverMarkers implements [group.TransactionPeers]. Each leader gets one request for all its partitions,
 // and for a commit a second one, which waits until the markers are committed.
-func (r *Router) DeliverMarkers(ctx context.Context, m txn.Markers, readable func()) error {
-	requests := r.markRequestsByLeader(m)
+func (tc TransactionClient) DeliverMarkers(ctx context.Context, m txn.Markers, readable func()) error {
+	requests := tc.markRequestsByLeader(m)
 	if len(requests) == 0 && m.Marker.Commit {
 		readable()
 	}
@@ -40,15 +40,15 @@ func (r *Router) DeliverMarkers(ctx context.Context, m txn.Markers, readable fun
 		sending.Go(func() error {
 			if m.Marker.Commit {
 				first := req
-				if first.UntilReadable = true; !r.tryDeliverMarker(ctx, first) {
-					return r.deliverMarkersSeparately(ctx, req)
+				if first.UntilReadable = true; !tc.tryDeliverMarker(ctx, first) {
+					return tc.deliverMarkersSeparately(ctx, req)
 				}
 				if readableRequests.Add(1) == int64(len(requests)) {
 					readable()
 				}
 			}
-			if !r.tryDeliverMarker(ctx, req) {
-				return r.deliverMarkersSeparately(ctx, req)
+			if !tc.tryDeliverMarker(ctx, req) {
+				return tc.deliverMarkersSeparately(ctx, req)
 			}
 			return nil
 		})
@@ -57,10 +57,10 @@ func (r *Router) DeliverMarkers(ctx context.Context, m txn.Markers, readable fun
 }
 
 // markRequestsByLeader returns a request for each leader, each group, and each partition without a leader.
-func (r *Router) markRequestsByLeader(m txn.Markers) (requests []txn.MarkRequest) {
+func (tc TransactionClient) markRequestsByLeader(m txn.Markers) (requests []txn.MarkRequest) {
 	indexByLeader := make(map[partition.BrokerID]int)
 	for _, to := range m.Participants {
-		if st, exists := r.View.State(to.Partition); exists && st.Leader != partition.NoBroker {
+		if st, exists := tc.router.View.State(to.Partition); exists && st.Leader != partition.NoBroker {
 			if i, ok := indexByLeader[st.Leader]; ok {
 				more := cmp.Or(requests[i].More, new([]txn.MarkTarget))
 				requests[i].More, *more = more, append(*more, txn.MarkTarget{Partition: to.Partition, Epoch: st.Epoch})
@@ -74,11 +74,11 @@ func (r *Router) markRequestsByLeader(m txn.Markers) (requests []txn.MarkRequest
 }
 
 // deliverMarkersSeparately retries each participant of req on its own, so that none waits for another.
-func (r *Router) deliverMarkersSeparately(ctx context.Context, req txn.MarkRequest) error {
+func (tc TransactionClient) deliverMarkersSeparately(ctx context.Context, req txn.MarkRequest) error {
 	var sending errgroup.Group
 	send := func(to txn.Participant) {
 		sending.Go(func() error {
-			return r.deliverMarker(ctx, txn.MarkRequest{Participant: to, Marker: req.Marker, EndsEpoch: req.EndsEpoch})
+			return tc.deliverMarker(ctx, txn.MarkRequest{Participant: to, Marker: req.Marker, EndsEpoch: req.EndsEpoch})
 		})
 	}
 	send(req.Participant)
@@ -89,40 +89,40 @@ func (r *Router) deliverMarkersSeparately(ctx context.Context, req txn.MarkReque
 }
 
 // deliverMarker retries until a participant has committed a marker or no longer exists.
-func (r *Router) deliverMarker(ctx context.Context, req txn.MarkRequest) error {
+func (tc TransactionClient) deliverMarker(ctx context.Context, req txn.MarkRequest) error {
 	for backoff := minMarkerBackoff; ; backoff = min(2*backoff, maxMarkerBackoff) {
-		_, changed := r.View.Changed()
-		if r.tryDeliverMarker(ctx, req) {
+		_, changed := tc.router.View.Changed()
+		if tc.tryDeliverMarker(ctx, req) {
 			return nil
 		}
-		if err := r.pauseFor(ctx, backoff, changed); err != nil {
+		if err := tc.router.pauseFor(ctx, backoff, changed); err != nil {
 			return fmt.Errorf("deliver a marker: %w", err)
 		}
 	}
 }
 
 // tryDeliverMarker reports whether the participants of req have the marker, or need none.
-func (r *Router) tryDeliverMarker(ctx context.Context, req txn.MarkRequest) bool {
+func (tc TransactionClient) tryDeliverMarker(ctx context.Context, req txn.MarkRequest) bool {
 	ctx, cancel := context.WithTimeout(ctx, markerAttemptTimeout)
 	defer cancel()
 	if name := req.Participant.Group; name != "" {
-		resp, err := invokeCoordinator(ctx, r, protocol.MarkTransaction, name, req)
+		resp, err := invokeCoordinator(ctx, tc.router, protocol.MarkTransaction, name, req)
 		return err == nil && resp.Code == partition.OK
 	}
 	id := req.Participant.Partition
-	if _, exists := r.View.State(id); !exists { // it was deleted, or this broker's metadata is behind
-		if r.Sync(ctx) != nil {
+	if _, exists := tc.router.View.State(id); !exists { // it was deleted, or this broker's metadata is behind
+		if tc.router.Sync(ctx) != nil {
 			return false
 		}
-		if _, exists = r.View.State(id); !exists {
+		if _, exists = tc.router.View.State(id); !exists {
 			return req.More == nil
 		}
 	}
-	st, err := r.awaitLeader(ctx, id)
+	st, err := tc.router.awaitLeader(ctx, id)
 	if err != nil {
 		return false
 	}
 	req.Epoch = st.Epoch
-	resp, err := invoke(ctx, r, protocol.MarkTransaction, st.Leader, req, r.sameLeaderEpoch(id, st))
+	resp, err := invoke(ctx, tc.router, protocol.MarkTransaction, st.Leader, req, tc.router.sameLeaderEpoch(id, st))
 	return err == nil && (resp.Code == partition.OK || resp.Code == partition.InvalidTopic && req.More == nil) // an internal topic takes no transactional batches
 }

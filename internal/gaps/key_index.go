@@ -106,7 +106,7 @@ func (x *KeyIndex) TopicDeleted() bool {
 func (x *KeyIndex) readPage(ctx context.Context, from, to samsa.Offset) (recs []samsa.Record, next samsa.Offset, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, x.timeout)
 	defer cancel()
-	resp, err := x.router.ReadHistoryPage(ctx, x.topic, x.key, from, to)
+	resp, err := x.router.Keys().ReadHistoryPage(ctx, x.topic, x.key, from, to)
 	if err != nil {
 		return nil, from, err
 	}

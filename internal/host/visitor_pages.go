@@ -53,7 +53,7 @@ func NewVisitorPages(broker *samsa.Broker, newPage func(*samsa.Client) http.Hand
 
 func (p *VisitorPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v := visitorOf(r)
-	policy, current := unexported.Router(p.broker.Client()).StoredPolicy()
+	policy, current := unexported.Router(p.broker.Client()).ACLs().StoredPolicy()
 	if current && (!policy.Enforced() || policy.IsSuperUser(v.caller().Principal)) {
 		p.shared.ServeHTTP(w, r)
 		return

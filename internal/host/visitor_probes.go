@@ -14,7 +14,7 @@ import (
 // applies the ACLs that it has stored, as it does to its metadata.
 func RestrictProbes(broker *samsa.Broker, probes http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		policy, _ := unexported.Router(broker.Client()).StoredPolicy()
+		policy, _ := unexported.Router(broker.Client()).ACLs().StoredPolicy()
 		switch c := visitorOf(r).caller(); {
 		case policy.Allows(c, acl.Describe, acl.ClusterResource) && policy.AllowsAll(c, acl.Describe, acl.Topic) && policy.AllowsAll(c, acl.Describe, acl.Group):
 			probes.ServeHTTP(w, r)

@@ -36,7 +36,7 @@ func (c *conn) handleDescribeACLs(ctx context.Context, req *kmsg.DescribeACLsReq
 	if resp.ErrorCode, resp.ErrorMessage = aclError(filter.Validate()); resp.ErrorCode != 0 {
 		return resp
 	}
-	policy, err := c.listener.router.ACLs(ctx)
+	policy, err := c.listener.router.ACLs().List(ctx)
 	if resp.ErrorCode, resp.ErrorMessage = aclError(err); err == nil {
 		resp.Resources = groupByResource(matchingACLs(policy.Entries(), filter))
 	}
@@ -82,7 +82,7 @@ func (c *conn) handleCreateACLs(ctx context.Context, req *kmsg.CreateACLsRequest
 	if len(change.Create) == 0 {
 		return resp
 	}
-	code, text := aclError(c.listener.router.ChangeACLs(ctx, change))
+	code, text := aclError(c.listener.router.ACLs().Change(ctx, change))
 	if code == errcode.UnsupportedVersion && change.CreatesDenial() && !c.policy.Enforced() {
 		code = errcode.SecurityDisabled // Kafka's response if it has no authorizer
 	}
@@ -129,7 +129,7 @@ func (c *conn) handleDeleteACLs(ctx context.Context, req *kmsg.DeleteACLsRequest
 // deleteACLs deletes the ACLs that match a valid filter, and fills in the result of each filter. An error
 // overrides all results.
 func (l *Listener) deleteACLs(ctx context.Context, filters []kmsg.DeleteACLsRequestFilter, results []kmsg.DeleteACLsResponseResult) error {
-	policy, err := l.router.ACLs(ctx)
+	policy, err := l.router.ACLs().List(ctx)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (l *Listener) deleteACLs(ctx context.Context, filters []kmsg.DeleteACLsRequ
 	if len(change.Delete) == 0 {
 		return nil
 	}
-	return l.router.ChangeACLs(ctx, change)
+	return l.router.ACLs().Change(ctx, change)
 }
 
 func matchingACLs(entries []acl.Entry, filter acl.Filter) (matches []acl.Entry) {

@@ -73,7 +73,7 @@ func (l *Listener) verifyPartitionInTxn(ctx context.Context, req *kmsg.AddPartit
 		return errcode.InvalidRequest
 	}
 	code := l.retryCoordinatorCall(ctx, func(ctx context.Context) (partition.Code, error) {
-		resp, err := l.router.JoinTransaction(ctx, txn.JoinRequest{
+		resp, err := l.router.Transactions().JoinTransaction(ctx, txn.JoinRequest{
 			Name: req.TransactionalID, Producer: txn.Identity{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Participants: []txn.Participant{{Partition: id}},
 		})
 		return resp.Code, err

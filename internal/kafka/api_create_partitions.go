@@ -88,10 +88,10 @@ func (c *conn) addPartitions(ctx context.Context, topic *kmsg.CreatePartitionsRe
 		return 0, nil
 	}
 	// Unlike Samsa's API, Kafka also adds partitions to a compacted topic that has records.
-	if code, text := adminError(c.listener.router.Grow(ctx, topic.Topic, int(topic.Count))); code != 0 {
+	if code, text := adminError(c.listener.router.TopicAdmin().Grow(ctx, topic.Topic, int(topic.Count))); code != 0 {
 		return code, text
 	}
-	c.listener.router.WarnRepartitioned(t.Config, int(topic.Count))
+	c.listener.router.TopicAdmin().WarnRepartitioned(t.Config, int(topic.Count))
 	if assignment == nil {
 		return 0, nil
 	}

@@ -100,7 +100,7 @@ func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestT
 		code, text = configError(t.Config.Validate())
 		return t, code, text
 	}
-	if code, text = configError(l.router.CreateUserTopicFrom(ctx, req)); code == 0 && assignment != nil {
+	if code, text = configError(l.router.TopicAdmin().CreateUserTopicFrom(ctx, req)); code == 0 && assignment != nil {
 		code, text = l.applyReplicaAssignment(ctx, topic.Topic, 0, assignment)
 	}
 	if created, ok := l.router.View.Topic(topic.Topic); ok { // unless it has been deleted already

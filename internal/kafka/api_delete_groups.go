@@ -18,7 +18,7 @@ func (c *conn) handleDeleteGroups(ctx context.Context, req *kmsg.DeleteGroupsReq
 	for _, name := range distinctBy(req.Groups, stringAsKey) {
 		result := kmsg.NewDeleteGroupsResponseGroup()
 		if result.Group, result.ErrorCode = name, c.authorize(onGroup(acl.Delete, name)); result.ErrorCode == 0 {
-			result.ErrorCode = groupError(c.listener.router.DeleteGroup(ctx, name))
+			result.ErrorCode = groupError(c.listener.router.Groups().Delete(ctx, name))
 		}
 		resp.Groups = append(resp.Groups, result)
 	}

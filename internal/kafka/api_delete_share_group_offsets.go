@@ -22,7 +22,7 @@ func (c *conn) handleDeleteShareGroupOffsets(ctx context.Context, req *kmsg.Dele
 		resp.ErrorCode, resp.ErrorMessage = c.deny(needed)
 		return resp
 	}
-	info, err := c.listener.router.DescribeGroup(ctx, req.GroupID)
+	info, err := c.listener.router.Groups().Describe(ctx, req.GroupID)
 	if code := groupError(err); code != 0 && code != errcode.GroupIDNotFound {
 		resp.ErrorCode = code
 		return resp

@@ -77,6 +77,6 @@ func (l *Listener) shareLag(ctx context.Context, t partition.Topic, n partition.
 	if err != nil || info.Code != partition.OK {
 		return -1
 	}
-	unread, _ := l.router.Lag(ctx, t, n, cluster.Backlog{From: max(position.End(), info.Start), Stable: info.Stable(), End: info.HighWatermark, Visible: info.Next})
+	unread, _ := l.router.Gaps().Lag(ctx, t, n, cluster.Backlog{From: max(position.End(), info.Start), Stable: info.Stable(), End: info.HighWatermark, Visible: info.Next})
 	return int64(position.Unfinished(info.Start) + unread)
 }

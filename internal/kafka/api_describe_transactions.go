@@ -50,7 +50,7 @@ func (c *conn) authorizedTransaction(ctx context.Context, name string) (txn.Info
 	case !txn.ValidName(name):
 		return txn.Info{}, errcode.InvalidRequest
 	}
-	found, err := c.listener.router.Transactions(ctx, txn.ListRequest{Name: name})
+	found, err := c.listener.router.Transactions().List(ctx, txn.ListRequest{Name: name})
 	switch {
 	case err != nil:
 		return txn.Info{}, errcode.CoordinatorNotAvailable

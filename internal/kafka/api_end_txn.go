@@ -35,7 +35,7 @@ func (c *conn) handleEndTxn(ctx context.Context, req *kmsg.EndTxnRequest) kmsg.R
 // same epoch, which a further attempt would end (KAFKA-17754).
 func (l *Listener) endTransaction(ctx context.Context, end txn.EndRequest) (result txn.EndResponse) {
 	attempt := func(ctx context.Context) (_ partition.Code, err error) {
-		result, err = l.router.EndTransaction(ctx, end)
+		result, err = l.router.Transactions().EndTransaction(ctx, end)
 		return result.Code, err
 	}
 	if end.Bump {

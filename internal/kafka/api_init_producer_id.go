@@ -68,7 +68,7 @@ func (c *conn) initTransactions(ctx context.Context, req *kmsg.InitProducerIDReq
 	}
 	var result txn.InitResponse
 	code := c.listener.retryCoordinatorCall(ctx, func(ctx context.Context) (_ partition.Code, err error) {
-		result, err = c.listener.router.InitTransactions(ctx, init)
+		result, err = c.listener.router.Transactions().InitTransactions(ctx, init)
 		return result.Code, err
 	})
 	if code == partition.Unsupported && c.listener.shouldWarn("transaction", c.clientID) {

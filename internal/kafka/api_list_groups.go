@@ -42,7 +42,7 @@ func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest
 	}
 	summaries, errs := make([]groups.Summary, len(names)), make([]error, len(names))
 	forEachParallel(len(names), func(i int) {
-		info, err := c.listener.router.DescribeGroup(ctx, names[i])
+		info, err := c.listener.router.Groups().Describe(ctx, names[i])
 		summaries[i], errs[i] = groups.Summarize(info), err
 	})
 	for i, s := range summaries {

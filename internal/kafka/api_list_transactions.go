@@ -84,7 +84,7 @@ func (l *Listener) coordinatedTransactions(ctx context.Context) ([]txn.Info, err
 		return nil, err
 	}
 	lists, err := parallel.Map(ctx, partitions, func(ctx context.Context, p partition.PartitionID) ([]txn.Info, error) {
-		return l.router.TransactionsIn(ctx, txn.ListRequest{Partition: p})
+		return l.router.Transactions().ListIn(ctx, txn.ListRequest{Partition: p})
 	})
 	if err != nil {
 		return nil, err

@@ -68,7 +68,7 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 // encodeResets adds the leader epoch to a tool's commits, in place. It leaves those with metadata
 // unchanged, because [decodeReset] could not restore them.
 func (l *Listener) encodeResets(ctx context.Context, group string, commits []offsets.PartitionCommit) {
-	for i, completed := range l.router.WithEpochs(ctx, group, commits) {
+	for i, completed := range l.router.Groups().WithEpochs(ctx, group, commits) {
 		if commits[i].Metadata == "" {
 			commits[i] = completed
 		}

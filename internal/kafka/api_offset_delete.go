@@ -73,7 +73,7 @@ func (c *conn) validateOffsetDelete(ctx context.Context, name string) int16 {
 	case cluster.ValidateGroupName(name) != nil:
 		return errcode.InvalidGroupID
 	}
-	info, err := c.listener.router.DescribeGroup(ctx, name)
+	info, err := c.listener.router.Groups().Describe(ctx, name)
 	if info.Share {
 		return errcode.GroupIDNotFound
 	}

@@ -179,7 +179,7 @@ func (l *Listener) validateFetchingMember(ctx context.Context, name, member stri
 	if resp, err := l.router.FetchOffsets(ctx, probe); err == nil && resp.Code == partition.OK {
 		return 0
 	}
-	info, err := l.router.DescribeGroup(ctx, name)
+	info, err := l.router.Groups().Describe(ctx, name)
 	i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == member })
 	switch {
 	case errors.Is(err, partition.UnknownGroup):

@@ -67,7 +67,7 @@ func (c *conn) handleTxnOffsetCommit(ctx context.Context, req *kmsg.TxnOffsetCom
 // commitInTransaction sends commit to the group's coordinator, and returns the error code for req.
 func (l *Listener) commitInTransaction(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, commit txn.CommitRequest) int16 {
 	return txnOffsetCommitError(req, l.retryCoordinatorCall(ctx, func(ctx context.Context) (partition.Code, error) {
-		resp, err := l.router.CommitInTransaction(ctx, commit)
+		resp, err := l.router.Transactions().CommitInTransaction(ctx, commit)
 		return resp.Code, err
 	}))
 }

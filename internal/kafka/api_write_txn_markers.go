@@ -75,7 +75,7 @@ func (a transactionAborter) abort(ctx context.Context, writer txn.Identity, id p
 	case !slices.Contains(info.Participants, txn.Participant{Partition: id}):
 		return errcode.InvalidTxnState
 	}
-	if err := a.listener.router.AbortTransaction(ctx, txn.AbortRequest{Name: info.Name, Serial: info.Serial}); err != nil {
+	if err := a.listener.router.Transactions().Abort(ctx, txn.AbortRequest{Name: info.Name, Serial: info.Serial}); err != nil {
 		code, _ := adminError(err)
 		return code
 	}
@@ -97,7 +97,7 @@ func (a transactionAborter) transactionsOfIssuer(ctx context.Context, producerID
 	if byWriter, ok := a.listed[p]; ok {
 		return byWriter, nil
 	}
-	all, err := a.listener.router.TransactionsIn(ctx, txn.ListRequest{Partition: p})
+	all, err := a.listener.router.Transactions().ListIn(ctx, txn.ListRequest{Partition: p})
 	if err != nil {
 		return nil, err
 	}

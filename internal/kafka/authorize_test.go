@@ -34,7 +34,7 @@ func grants(permissions ...permission) (entries []acl.Entry) {
 
 func (f *wireFixture) changeACLs(change acl.Change) {
 	f.t.Helper()
-	require.NoError(f.t, unexported.Router(f.Broker(f.leader).Client()).ChangeACLs(f.t.Context(), change))
+	require.NoError(f.t, unexported.Router(f.Broker(f.leader).Client()).ACLs().Change(f.t.Context(), change))
 	synctest.Wait()
 }
 

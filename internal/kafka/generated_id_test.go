@@ -42,7 +42,7 @@ func TestKafkaClientCannotUseAForeignGeneratedID(t *testing.T) {
 		var p testProducer
 		open := func(tx *samsa.Tx) {
 			require.NoError(t, errors.Join(tx.Send(samsa.Record{Topic: "a"}), tx.Flush()))
-			all, err := unexported.Router(f.Broker(1).Client()).Transactions(t.Context(), txn.ListRequest{})
+			all, err := unexported.Router(f.Broker(1).Client()).Transactions().List(t.Context(), txn.ListRequest{})
 			require.NoError(t, err)
 			p = testProducer{all[0].Producer, all[0].Name}
 		}
@@ -70,7 +70,7 @@ func TestGeneratedIDOfAKafkaClientBelongsToItsLogin(t *testing.T) {
 	withTenants(t, func(t *testing.T, f *wireFixture, bank *samsa.Client) {
 		p := f.initProducer(txn.RandomNamePrefix + "x")
 		f.expect(p.produce())
-		resp, _ := unexported.Router(bank).InitTransactions(t.Context(), txn.InitRequest{Name: p.name, Owner: cluster.NewUUID(), TimeoutMs: 1000})
+		resp, _ := unexported.Router(bank).Transactions().InitTransactions(t.Context(), txn.InitRequest{Name: p.name, Owner: cluster.NewUUID(), TimeoutMs: 1000})
 		require.Equal(t, partition.Denied, resp.Code)
 		f.connect(Config{}, memoryBudgetBytes)
 		require.Equal(t, "Ongoing", f.stateOf(p))

@@ -55,7 +55,7 @@ func (l *Listener) coordinatedGroups(ctx context.Context) ([]string, error) {
 	if len(partitions) == 0 {
 		return nil, err
 	}
-	return l.router.GroupNamesIn(ctx, partitions)
+	return l.router.Groups().NamesIn(ctx, partitions)
 }
 
 // coordinatedPartitions returns the partitions of the offsets topic that this listener coordinates.
@@ -81,7 +81,7 @@ func (c *conn) authorizedGroup(ctx context.Context, name string) (group.Info, in
 	if code := c.authorize(onGroup(acl.Describe, name)); code != 0 {
 		return group.Info{}, code
 	}
-	info, err := c.listener.router.DescribeGroup(ctx, name)
+	info, err := c.listener.router.Groups().Describe(ctx, name)
 	return info, groupError(err)
 }
 

@@ -47,7 +47,7 @@ func (l *Listener) RemoveMember(ctx context.Context, joinedBy kmsg.Key, groupID,
 		leave := &kmsg.ConsumerGroupHeartbeatRequest{Group: groupID, MemberID: memberID, MemberEpoch: int32(group.Leave)}
 		l.groups.ConsumerGroupHeartbeat(ctx, trustedClient{}, leave)
 	default:
-		_ = l.router.Evict(ctx, groupID, memberID)
+		_ = l.router.Groups().Evict(ctx, groupID, memberID)
 	}
 }
 

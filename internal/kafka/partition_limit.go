@@ -39,7 +39,7 @@ func (l *Listener) newPartitionForecast(ctx context.Context) *partitionForecast 
 	}
 	f.limits = make([]int64, len(f.brokers))
 	forEachParallel(len(f.brokers), func(i int) {
-		status, _ := l.router.BrokerStatus(ctx, f.brokers[i].ID) // without a status, the limit is unknown
+		status, _ := l.router.BrokerAdmin().Status(ctx, f.brokers[i].ID) // without a status, the limit is unknown
 		for _, s := range status.Limits {
 			if s.Name == limits.Partitions.String() {
 				f.limits[i] = s.Max

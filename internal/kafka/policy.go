@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file applies the rule of cluster.Router.StoredPolicy to the requests of Kafka's clients.
+// This file applies the rule of cluster.ACLClient.StoredPolicy to the requests of Kafka's clients.
 
 func readsOnlyMetadata(key kmsg.Key) bool {
 	return key == kmsg.Metadata || key == kmsg.FindCoordinator || key == kmsg.DescribeCluster || key == kmsg.DescribeConfigs ||
@@ -28,7 +28,7 @@ func (c *conn) policyFor(ctx context.Context, key kmsg.Key) (*acl.Policy, error)
 		defer c.requestDeadline.stop()
 	}
 	if readsOnlyMetadata(key) {
-		return c.listener.router.MetadataPolicy(ctx)
+		return c.listener.router.ACLs().MetadataPolicy(ctx)
 	}
 	policy, err := c.listener.clientInternals.Policy(ctx)
 	c.policyIsLocal = err == nil && c.listener.clientInternals.Home.Broker != partition.NoBroker

@@ -102,7 +102,7 @@ func TestRevocationReachesAWaitingJoinAndSync(t *testing.T) {
 				return nil
 			}
 			revokeDuringRequest = false
-			return f.listener.router.ChangeACLs(t.Context(), acl.Change{Delete: grants(onGroup(acl.Read, "g"))})
+			return f.listener.router.ACLs().Change(t.Context(), acl.Change{Delete: grants(onGroup(acl.Read, "g"))})
 		}}, memoryBudgetBytes)
 		f.enforce(onGroup(acl.Read, "g"))
 		join := &kmsg.JoinGroupRequest{Version: 1, Group: "g", SessionTimeoutMillis: 10_000, RebalanceTimeoutMillis: 10_000, ProtocolType: "custom", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "p"}}}

@@ -12,7 +12,7 @@ import (
 func TestResetByKafkaToolStoresAnEpochAndReadsBackUnchanged(t *testing.T) {
 	withWireFixture(t, 1, func(t *testing.T, f *wireFixture) {
 		f.commitOffset("a", 1, -1)
-		info, err := unexported.Router(f.Client()).DescribeGroup(t.Context(), "g")
+		info, err := unexported.Router(f.Client()).Groups().Describe(t.Context(), "g")
 		require.NoError(t, err)
 		require.True(t, info.Commits[0].Commit.IsReset())
 		require.GreaterOrEqual(t, int(info.Commits[0].Commit.Epoch), 0)

@@ -192,7 +192,7 @@ func (l *Listener) forwardShareFetch(ctx context.Context, s *shareSession, req s
 		if req.Serial, req.Undelivered = s.serial, s.undelivered; s.undelivered == 0 {
 			s.undelivered = s.serial // until its response arrives
 		}
-		resp, data, err = l.router.ShareFetch(ctx, req)
+		resp, data, err = l.router.Groups().ShareFetch(ctx, req)
 		return resp.Code, err
 	})
 	if resp.Code == partition.OK {

@@ -134,7 +134,7 @@ func (c *conn) checkTransactionalProduce(ctx context.Context, name *string) int1
 // joinTransaction adds participants to a producer's transaction, and returns the error code for req.
 func (l *Listener) joinTransaction(ctx context.Context, req kmsg.Request, name string, producer txn.Identity, participants []txn.Participant) int16 {
 	return transactionError(req, l.retryCoordinatorCall(ctx, func(ctx context.Context) (partition.Code, error) {
-		resp, err := l.router.JoinTransaction(ctx, txn.JoinRequest{Name: name, Producer: producer, Add: true, Participants: participants})
+		resp, err := l.router.Transactions().JoinTransaction(ctx, txn.JoinRequest{Name: name, Producer: producer, Add: true, Participants: participants})
 		return resp.Code, err
 	}))
 }

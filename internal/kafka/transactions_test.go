@@ -167,7 +167,7 @@ func TestInitProducerIDRaisesTheEpochOnceWhileItRetries(t *testing.T) {
 		resp := f.receive().(*kmsg.InitProducerIDResponse)
 		require.Zero(t, resp.ErrorCode)
 		require.Equal(t, p.Epoch+1, resp.ProducerEpoch)
-		all, err := f.listener.router.Transactions(t.Context(), txn.ListRequest{})
+		all, err := f.listener.router.Transactions().List(t.Context(), txn.ListRequest{})
 		require.NoError(t, err)
 		require.Equal(t, `Kafka client "" at pipe`, all[0].Client)
 	})

@@ -49,7 +49,7 @@ func (t *Transactor) commit(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}
-		resp, err = t.cfg.Router.EndTransaction(ctx, req)
+		resp, err = t.cfg.Router.Transactions().EndTransaction(ctx, req)
 		if err != nil && resp.Code != partition.Denied && !errors.Is(err, transport.ErrRefused) || resp.Code == partition.NotCoordinator || resp.Code.OutcomeUnknown() {
 			t.inDoubt = true
 		}
@@ -124,10 +124,10 @@ func (t *Transactor) abort(ctx context.Context) {
 // requestAbort retries an End that aborts. It may be called from any goroutine.
 func (t *Transactor) requestAbort(ctx context.Context, req txn.EndRequest) (resp txn.EndResponse, _ error) {
 	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
-		resp, err = t.cfg.Router.EndTransaction(ctx, req)
+		resp, err = t.cfg.Router.Transactions().EndTransaction(ctx, req)
 		if req.Unjoined != nil && refusesParticipants(resp.Code) {
 			req.Unjoined = nil // their leaders abort the orphans once the epoch has risen
-			resp, err = t.cfg.Router.EndTransaction(ctx, req)
+			resp, err = t.cfg.Router.Transactions().EndTransaction(ctx, req)
 		}
 		return resp.Code, err
 	})

@@ -27,7 +27,7 @@ type deferredJoins struct {
 // unavailable, that would only block readers. A named ID never does: an operator or the next owner may abort
 // its transaction at any time, and must then reach all partitions.
 func (t *Transactor) defersJoins() bool {
-	return t.mayDefer && txn.IsRandomName(t.cfg.Init.Name) && t.cfg.Router.CoordinatorAvailable(t.cfg.Init.Name)
+	return t.mayDefer && txn.IsRandomName(t.cfg.Init.Name) && t.cfg.Router.Transactions().CoordinatorAvailable(t.cfg.Init.Name)
 }
 
 // written returns the partitions that the End must name, or nil if there are none.
@@ -90,7 +90,7 @@ func (tx *Tx) join() {
 	began := time.Now()
 	err := tx.t.retry(tx.ctx, func(ctx context.Context) (partition.Code, error) {
 		req.AgeMs = tx.age().Milliseconds()
-		resp, err := tx.t.cfg.Router.JoinTransaction(ctx, req)
+		resp, err := tx.t.cfg.Router.Transactions().JoinTransaction(ctx, req)
 		if resp.Code == partition.TransactionCompleting && time.Since(began) >= txn.MaxStall {
 			tx.abortEarly(errBehindMarkers, nil) // a coordinator of release 0.5.0 would wait for the timeout
 		}

@@ -85,7 +85,7 @@ func (t *Transactor) startSpareInit() {
 	go func() {
 		ctx, cancel := context.WithTimeout(t.ctx, markerTimeout)
 		defer cancel()
-		resp, err := t.cfg.Router.InitTransactions(ctx, req)
+		resp, err := t.cfg.Router.Transactions().InitTransactions(ctx, req)
 		result <- spareInit{resp, err, time.Now()}
 	}()
 }

@@ -127,7 +127,7 @@ func (tx *Tx) checkStall() {
 	switch {
 	case awaitsMarkers && txn.IsRandomName(tx.name) && anyUnavailable(router, tx.unmarked):
 		tx.cancel(abortedError{errBehindMarkers}) // the next attempt gets another ID
-	case blocksReaders && stalledBy != partition.ID{} && router.CoordinatorAvailable(tx.name):
+	case blocksReaders && stalledBy != partition.ID{} && router.Transactions().CoordinatorAvailable(tx.name):
 		topic, _ := router.View.TopicByID(stalledBy.Topic)
 		reason := fmt.Errorf("%s/%d was unavailable, and waiting for it would have blocked the readers of other partitions", topic.Config.Name, stalledBy.Partition)
 		tx.abortEarly(reason, tx.joins.written())

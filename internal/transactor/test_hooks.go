@@ -35,7 +35,7 @@ func (t *Transactor) interceptCommit(ctx context.Context) error {
 	}
 	req := t.endRequest(fault.Stored)
 	err := t.retry(ctx, func(ctx context.Context) (partition.Code, error) { // the outcome is unknown either way
-		resp, err := t.cfg.Router.EndTransaction(ctx, req)
+		resp, err := t.cfg.Router.Transactions().EndTransaction(ctx, req)
 		return resp.Code, err
 	})
 	t.inDoubt, stored = true, fault.Stored && err == nil

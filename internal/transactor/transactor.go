@@ -290,7 +290,7 @@ func (t *Transactor) abortRunning(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeAbortTimeout)
 	defer cancel()
-	_, _ = t.cfg.Router.EndTransaction(ctx, txn.EndRequest{Name: running.name, Producer: running.identity, Bump: true, Unjoined: running.joins.written()})
+	_, _ = t.cfg.Router.Transactions().EndTransaction(ctx, txn.EndRequest{Name: running.name, Producer: running.identity, Bump: true, Unjoined: running.joins.written()})
 }
 
 // adopt continues with an identity that the coordinator has just issued.
@@ -326,7 +326,7 @@ func (t *Transactor) ensureIdentity(ctx context.Context) error {
 		t.avoidOutage() // the view may have changed since the previous attempt
 		req := t.cfg.Init
 		req.Previous, req.NewID = t.identity, t.needsNewID
-		resp, err = t.cfg.Router.InitTransactions(ctx, req)
+		resp, err = t.cfg.Router.Transactions().InitTransactions(ctx, req)
 		reason = cmp.Or(resp.Text, reason)
 		if resp.Code == partition.TransactionCompleting && t.stopsAwaitingMarkers(time.Since(began)) {
 			t.replaceID()

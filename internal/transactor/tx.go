@@ -212,9 +212,9 @@ func (tx *Tx) prepareOffsets() (req txn.CommitRequest) {
 func (tx *Tx) commitOffsets(req txn.CommitRequest) {
 	req.Name, req.Producer, req.Add = tx.name, tx.identity, true
 	err := tx.t.retry(tx.ctx, func(ctx context.Context) (partition.Code, error) {
-		id := tx.t.cfg.Router.CoordinatorPartition(req.Group)
+		id := tx.t.cfg.Router.Transactions().CoordinatorPartition(req.Group)
 		tx.beginRequest(id)
-		resp, err := tx.t.cfg.Router.CommitInTransaction(ctx, req)
+		resp, err := tx.t.cfg.Router.Transactions().CommitInTransaction(ctx, req)
 		tx.endRequest(id, attemptCode(resp.Code, err), false)
 		return resp.Code, err
 	})

@@ -20,12 +20,12 @@ func Client(c *samsa.Client) cluster.ClientInternals { return cluster.Root.Clien
 func Router(c *samsa.Client) *cluster.Router { return Client(c).Router }
 
 // KnownTopics is like [samsa.Client.Topics], but uses the cached metadata in an outage.
-func KnownTopics(c *samsa.Client) []string { return Router(c).KnownTopicNames() }
+func KnownTopics(c *samsa.Client) []string { return Router(c).TopicAdmin().KnownNames() }
 
 // KnownPartitions is like [samsa.Topic.Partitions], but uses the cached metadata in an outage. The list
 // is empty if the client does not know the topic.
 func KnownPartitions(c *samsa.Client, topic string) []*samsa.Partition {
-	all := make([]*samsa.Partition, Router(c).KnownPartitionCount(topic))
+	all := make([]*samsa.Partition, Router(c).TopicAdmin().KnownPartitionCount(topic))
 	for i := range all {
 		all[i] = c.Topic(topic).Partition(samsa.PartitionID(i))
 	}

@@ -17,7 +17,7 @@ import (
 func readACLs(ctx context.Context, r *cluster.Router, visible ...acl.ResourceType) (*acl.Policy, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	policy, self, err := r.CachedACLs(ctx)
+	policy, self, err := r.ACLs().Cached(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster's ACLs: %w", err)
 	}
@@ -60,7 +60,7 @@ func takeCutWithACLs(ctx context.Context, r *cluster.Router, selection []string,
 func checkCopiesReadable(ctx context.Context, r *cluster.Router, selected []archive.Topic) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	policy, self, err := r.CachedACLs(ctx)
+	policy, self, err := r.ACLs().Cached(ctx)
 	if err != nil || self == nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (p *plan) restoreACLs(ctx context.Context, begun bool) error {
 		adds = own.IsEmpty()
 	}
 	if adds {
-		if err := p.router.RestoreACLs(ctx, archived); errors.Is(err, partition.Denied) || errors.Is(err, partition.Unsupported) {
+		if err := p.router.ACLs().Restore(ctx, archived); errors.Is(err, partition.Denied) || errors.Is(err, partition.Unsupported) {
 			return fmt.Errorf("restore the ACLs: %w; %s", err, restoreWithoutACLs)
 		} else if err != nil {
 			return fmt.Errorf("restore the ACLs: %w", err)

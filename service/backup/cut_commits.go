@@ -46,19 +46,19 @@ func readCommits(ctx context.Context, r *cluster.Router) ([]archive.Commit, erro
 	return slices.SortedFunc(slices.Values(slices.Concat(byGroup...)), archive.Commit.Compare), nil
 }
 
-// listGroups is [cluster.Router.GroupNames] in one round trip.
+// listGroups is [cluster.GroupClient.Names] in one round trip.
 func listGroups(ctx context.Context, r *cluster.Router) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	t, known := r.View.Topic(topics.Offsets)
 	if !known || r.IsKafka() {
-		return r.GroupNames(ctx)
+		return r.Groups().Names(ctx)
 	}
 	names := make([][]string, len(t.Partitions))
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range names {
 		g.Go(func() (err error) {
-			names[i], err = r.GroupNamesIn(ctx, []partition.PartitionID{partition.PartitionID(i)})
+			names[i], err = r.Groups().NamesIn(ctx, []partition.PartitionID{partition.PartitionID(i)})
 			return err
 		})
 	}
@@ -69,7 +69,7 @@ func listGroups(ctx context.Context, r *cluster.Router) ([]string, error) {
 func readGroupCommits(ctx context.Context, r *cluster.Router, group string) ([]archive.Commit, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	info, err := r.DescribeGroup(ctx, group)
+	info, err := r.Groups().Describe(ctx, group)
 	if err != nil {
 		return nil, err
 	}

@@ -86,7 +86,7 @@ func (w *writer) makePoint(ctx context.Context, rewriteBudget int64) (time.Time,
 
 // alignWith gives the draft the time, topics and commits of a cut.
 func (d *draft) alignWith(c *cut) error {
-	archived, restoring := d.point.TopicsByID(), d.router.RestoreMarks()
+	archived, restoring := d.point.TopicsByID(), d.router.Backups().RestoreMarks()
 	for id := range restoring {
 		if t := archived[id]; t != nil {
 			return fmt.Errorf("the restore of topic %q is unfinished; run it again", t.Config.Name)

@@ -167,7 +167,7 @@ func (s *site) recoverEmptyCluster(ctx context.Context) (Report, error) {
 		return Report{}, s.checkNewArchive(ctx)
 	}
 	if s.ownsArchive() {
-		if err := s.checkForLostRecords(ctx); err != nil || len(s.router.RestoreMarks()) == 0 {
+		if err := s.checkForLostRecords(ctx); err != nil || len(s.router.Backups().RestoreMarks()) == 0 {
 			return Report{}, err
 		}
 		return Report{}, fmt.Errorf("%w: another process has begun a restore", samsa.ErrTopicExists)
@@ -301,7 +301,7 @@ func Skip(ctx context.Context, client *samsa.Client, gap samsa.Offset) error {
 			g.Go(func() error {
 				id, _, end, err := r.Bounds(ctx, t.Config.Name, partition.PartitionID(i))
 				if err == nil {
-					_, err = r.Load(ctx, partition.LoadRequest{ID: id, End: end + cmp.Or(gap, DefaultGap)}, nil)
+					_, err = r.Backups().Load(ctx, partition.LoadRequest{ID: id, End: end + cmp.Or(gap, DefaultGap)}, nil)
 				}
 				if err != nil {
 					return fmt.Errorf("backup: skip offsets: %w", err)

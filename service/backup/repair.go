@@ -30,7 +30,7 @@ type replicaRepair struct {
 func (r *replicaRepair) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
 	defer cancel()
-	found, err := r.router.Repair(ctx, repair.Request{ID: r.id}, nil)
+	found, err := r.router.Backups().Repair(ctx, repair.Request{ID: r.id}, nil)
 	if err != nil || len(found.Damage) == 0 {
 		return err
 	}
@@ -47,12 +47,12 @@ func (r *replicaRepair) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if _, err := r.router.Repair(ctx, repair.Request{ID: r.id, Damage: d, History: branch}, patch); err != nil {
+		if _, err := r.router.Backups().Repair(ctx, repair.Request{ID: r.id, Damage: d, History: branch}, patch); err != nil {
 			return err
 		}
 		r.patched = true
 	}
-	if found, err = r.router.Repair(ctx, repair.Request{ID: r.id}, nil); err == nil && len(found.Damage) > 0 {
+	if found, err = r.router.Backups().Repair(ctx, repair.Request{ID: r.id}, nil); err == nil && len(found.Damage) > 0 {
 		return errors.New("the log has new damage")
 	}
 	return err

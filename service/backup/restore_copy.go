@@ -44,12 +44,12 @@ func (p *plan) positionGroupsAfterCopies(ctx context.Context) error {
 	if len(copies) == 0 {
 		return nil
 	}
-	names, err := p.router.GroupNames(ctx)
+	names, err := p.router.Groups().Names(ctx)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		info, err := p.router.DescribeGroup(ctx, name)
+		info, err := p.router.Groups().Describe(ctx, name)
 		if err != nil && !errors.Is(err, partition.UnknownGroup) {
 			return fmt.Errorf("group %q: %w", name, err)
 		}

@@ -65,7 +65,7 @@ func (p *plan) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return p.router.FinishRestore(ctx, p.mark)
+	return p.router.Backups().FinishRestore(ctx, p.mark)
 }
 
 func (p *plan) checkRecords(ctx context.Context) (err error) {
@@ -100,7 +100,7 @@ func (p *plan) finishedElsewhere(ctx context.Context) bool {
 
 func (p *plan) fill(ctx context.Context) (err error) {
 	for _, t := range p.topicsByAge() {
-		id, err := p.router.RestoreTopic(ctx, t.request)
+		id, err := p.router.Backups().RestoreTopic(ctx, t.request)
 		if err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ func (p *plan) fill(ctx context.Context) (err error) {
 func (p *plan) loadPartition(ctx context.Context, t *topicPlan, i int, m *meter) error {
 	part := &t.Partitions[i]
 	req := partition.LoadRequest{ID: partition.ID{Topic: t.id, Partition: partition.PartitionID(i)}, Mark: p.mark}
-	end, err := p.router.Load(ctx, req, nil)
+	end, err := p.router.Backups().Load(ctx, req, nil)
 	_, present := archive.Size(slices.Values(part.Extents[:len(part.Extents)-len(part.ExtentsFrom(end))]))
 	err = cmp.Or(err, m.add(present))
 	for err == nil { // repeats only if the log loses records
@@ -141,7 +141,7 @@ func (p *plan) loadPartition(ctx context.Context, t *topicPlan, i int, m *meter)
 		} else if err == nil {
 			last := req
 			last.Follows, last.End, last.Start = end, t.ends[i], part.Start
-			if end, err = p.router.Load(ctx, last, nil); end >= last.End {
+			if end, err = p.router.Backups().Load(ctx, last, nil); end >= last.End {
 				break
 			}
 		}
@@ -187,7 +187,7 @@ func (p *plan) loadBatches(ctx context.Context, req partition.LoadRequest, end l
 		}
 		req.Follows = end
 		var err error
-		end, err = p.router.Load(ctx, req, batches[:n])
+		end, err = p.router.Backups().Load(ctx, req, batches[:n])
 		if err == nil && end < req.Follows {
 			err = errLogShrank
 		}
@@ -304,7 +304,7 @@ func (p *plan) commit(ctx context.Context, commits []archive.Commit) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(metadataParallelism)
 	for group, positions := range byGroup {
-		g.Go(func() error { return p.router.RestoreGroup(ctx, group, p.mark, created[group], positions) })
+		g.Go(func() error { return p.router.Backups().RestoreGroup(ctx, group, p.mark, created[group], positions) })
 	}
 	return g.Wait()
 }

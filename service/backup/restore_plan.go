@@ -48,7 +48,7 @@ func surveyCluster(ctx context.Context, r *cluster.Router, store Store) (s *site
 	s.image = r.Image()
 	s.marks = maps.Clone(s.image.Restored)
 	maps.DeleteFunc(s.marks, func(_ partition.UUID, mark string) bool { return mark == "" })
-	s.clusterIDs, err = r.ClusterIDs(ctx)
+	s.clusterIDs, err = r.Backups().ClusterIDs(ctx)
 	return s, err
 }
 
@@ -321,7 +321,7 @@ func (p *plan) checkTopics(ctx context.Context) (begun bool, err error) {
 		if req.ValidateOnly = true; ownPoint {
 			req.Topic = partition.UUID{}
 		}
-		switch _, err := p.router.RestoreTopic(ctx, req); {
+		switch _, err := p.router.Backups().RestoreTopic(ctx, req); {
 		case errors.Is(err, ErrTopicIDUsed), err == nil && ownPoint:
 			used, t.request.Topic = append(used, t.Config.Name), partition.UUID{}
 		case err != nil:

@@ -122,7 +122,7 @@ func Once(ctx context.Context, client *samsa.Client, store Store, cfg Config) (P
 	if err != nil {
 		return Point{}, wrap("write to", store, err)
 	}
-	_ = w.router.ReportBackup(ctx, protocol.BackupReport{Archive: store.String(), Age: time.Since(completeAt), Complete: true, Point: w.head.number})
+	_ = w.router.Backups().Report(ctx, protocol.BackupReport{Archive: store.String(), Age: time.Since(completeAt), Complete: true, Point: w.head.number})
 	return pointOf(w.head.header), nil
 }
 
@@ -233,7 +233,7 @@ func Forget(ctx context.Context, client *samsa.Client, name string) error {
 		return errors.New("backup: the client must not be nil")
 	}
 	unexported.Client(client).Backups.Remove(name)
-	if err := unexported.Router(client).ReportBackup(ctx, protocol.BackupReport{Archive: name, Forget: true}); err != nil {
+	if err := unexported.Router(client).Backups().Report(ctx, protocol.BackupReport{Archive: name, Forget: true}); err != nil {
 		return fmt.Errorf("backup: forget %s: %w", name, err)
 	}
 	return nil

@@ -196,7 +196,7 @@ func (s *schedule) status(failure error) protocol.BackupReport {
 
 // report sends the status to the brokers, and returns the partitions that await a repair.
 func (s *schedule) report(ctx context.Context, failure error) []partition.ID {
-	damaged, err := s.router.ReportBackupAndListDamage(ctx, s.status(failure))
+	damaged, err := s.router.Backups().ReportAndListDamage(ctx, s.status(failure))
 	if errors.Is(err, samsa.ErrDenied) && !s.reportDenied {
 		s.reportDenied = true
 		s.cfg.Logger.Warn("backup age not reported; allow OpOperate", "archive", s.store.String())

@@ -147,7 +147,7 @@ func (f *fixture) askCoordinators(sender uint64, hold bool) (all []txn.HoldRespo
 	require.NoError(f, r.Sync(f.ctx))
 	t, _ := r.View.Topic(topics.Offsets)
 	for p := range t.Partitions {
-		resp, err := r.HoldCommits(f.ctx, partition.ID{Topic: t.ID, Partition: partition.PartitionID(p)}, sender, hold)
+		resp, err := r.Backups().HoldCommits(f.ctx, partition.ID{Topic: t.ID, Partition: partition.PartitionID(p)}, sender, hold)
 		require.NoError(f, err)
 		all = append(all, resp)
 	}

@@ -115,7 +115,7 @@ func (w *writer) refresh(ctx context.Context) error {
 func clusterIDs(ctx context.Context, r *cluster.Router) ([]partition.UUID, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return r.ClusterIDs(ctx)
+	return r.Backups().ClusterIDs(ctx)
 }
 
 // foreignError is the error for an archive whose owner has none of the cluster's own IDs.

@@ -107,7 +107,7 @@ func isShareGroup(ctx context.Context, client *samsa.Client, group string) bool 
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	info, _ := router.DescribeGroup(ctx, group)
+	info, _ := router.Groups().Describe(ctx, group)
 	return info.Share
 }
 

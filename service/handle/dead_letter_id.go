@@ -123,7 +123,7 @@ func (x *deadLetterIDIndex) refresh(ctx context.Context, plain, variant *Letter)
 		x.discard()
 	}
 	t, _ := x.router.View.Topic(x.topic)
-	if info.HighWatermark-x.tail.Position().Next > maxScannedDeadLetters && t.Config.Compact && x.router.HasKeyIndex() {
+	if info.HighWatermark-x.tail.Position().Next > maxScannedDeadLetters && t.Config.Compact && x.router.Keys().HasIndex() {
 		return x.lookUpIDs(ctx, t.ID, plain.ID(), variant.ID())
 	}
 	err = x.tail.Read(ctx, info.HighWatermark, func(rec *log.Record) {
@@ -140,7 +140,7 @@ func (x *deadLetterIDIndex) refresh(ctx context.Context, plain, variant *Letter)
 // not say whose it was.
 func (x *deadLetterIDIndex) lookUpIDs(ctx context.Context, topic partition.UUID, plain, variant string) (plainIsDeleted bool, _ error) {
 	query := cluster.KeyQuery{Keys: [][]byte{[]byte(plain), []byte(variant)}, MinOffset: cluster.HighWatermark}
-	found, err := x.router.LookUpKeys(ctx, x.topic, partition.ID{Topic: topic}, query)
+	found, err := x.router.Keys().LookUp(ctx, x.topic, partition.ID{Topic: topic}, query)
 	if err != nil {
 		return false, err
 	}

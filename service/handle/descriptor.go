@@ -83,7 +83,7 @@ func (m *member) hasPeerFor(sources []string) bool {
 	if len(sources) == 0 {
 		return false
 	}
-	info, _ := unexported.Router(m.client).DescribeGroup(m.readCtx, m.cfg.Group) // in doubt, warn
+	info, _ := unexported.Router(m.client).Groups().Describe(m.readCtx, m.cfg.Group) // in doubt, warn
 	return slices.ContainsFunc(info.Members, func(peer group.MemberInfo) bool {
 		return len(deploy.Uncovered(sources, peer.Topics)) < len(sources)
 	})

@@ -17,7 +17,7 @@ import (
 func (m *maintainer) warnOfMinISRMismatches(ctx context.Context, checked []topics.Mismatch) []topics.Mismatch {
 	router := unexported.Router(m.client)
 	find := func(sources []string) []topics.Mismatch {
-		return topics.GroupMismatches(m.cfg.Group, router.ReplicationSources(sources...), router.TopicConfig)
+		return topics.GroupMismatches(m.cfg.Group, router.TopicAdmin().ReplicationSources(sources...), router.TopicConfig)
 	}
 	suspected := find(m.cfg.Topics)
 	if !slices.ContainsFunc(suspected, func(found topics.Mismatch) bool { return !slices.Contains(checked, found) }) {
@@ -41,7 +41,7 @@ func (m *maintainer) warnOfMinISRMismatches(ctx context.Context, checked []topic
 func consumedTopics(ctx context.Context, router *cluster.Router, group string) (names []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maintenanceInterval)
 	defer cancel()
-	info, err := router.DescribeGroup(ctx, group)
+	info, err := router.Groups().Describe(ctx, group)
 	if err != nil {
 		return nil, err
 	}

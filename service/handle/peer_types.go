@@ -54,7 +54,7 @@ func (p *peerTypes) refresh(m *member) {
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(m.readCtx, peerTypesTimeout)
 	defer cancel()
-	info, err := unexported.Router(m.client).DescribeGroup(ctx, m.cfg.Group)
+	info, err := unexported.Router(m.client).Groups().Describe(ctx, m.cfg.Group)
 	own := diagnostics.AnnouncedType(unexported.Consumer(m.consumer).MemberID())
 	var different [][]string
 	for _, peer := range info.Members {

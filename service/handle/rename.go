@@ -172,7 +172,7 @@ func (r *renamer) startsOnUsedTopic(ctx context.Context) bool {
 		if !topics.MatchAny(r.Topics, t.Config.Name) || t.Config.Name == topics.CronTopic(r.Group) {
 			return false
 		}
-		unused, err := router.IsUnused(ctx, t)
+		unused, err := router.TopicAdmin().IsUnused(ctx, t)
 		return err == nil && !unused
 	})
 }

@@ -136,7 +136,7 @@ func (k *stateKeeper) meterKeys(ctx context.Context) {
 // describeMembers passes the reports of the other members to the limit. It returns the IDs of those that
 // cannot keep state.
 func (k *stateKeeper) describeMembers(ctx context.Context) (unable []string, err error) {
-	info, err := unexported.Router(k.client).DescribeGroup(ctx, k.cfg.Group)
+	info, err := unexported.Router(k.client).Groups().Describe(ctx, k.cfg.Group)
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +196,7 @@ func (k *stateKeeper) rejoinOnceIndexed(ctx context.Context) {
 	if k.layout.Indexed {
 		return
 	}
-	if k.layout.AwaitIndex(ctx); ctx.Err() == nil && unexported.Router(k.client).HasKeyIndex() {
+	if k.layout.AwaitIndex(ctx); ctx.Err() == nil && unexported.Router(k.client).Keys().HasIndex() {
 		k.abort(fmt.Errorf("%w: the brokers now serve lookups by key", errRejoin))
 	}
 }

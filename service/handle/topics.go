@@ -52,7 +52,7 @@ func claimTopic(ctx context.Context, client *samsa.Client, name string, sources 
 	router, cfg := unexported.Router(client), role.Settings(name)
 	err := router.Sync(ctx) // another client may just have created a source
 	if err == nil {
-		err = router.EnsureSupporting(ctx, role, cfg, sources...)
+		err = router.TopicAdmin().EnsureSupporting(ctx, role, cfg, sources...)
 	}
 	required := samsa.TopicConfig{Name: name, Partitions: cfg.Partitions, Compact: cfg.Compact}
 	if errors.Is(err, samsa.ErrTopicExists) { // accept an existing topic with other limits or replication
@@ -64,7 +64,7 @@ func claimTopic(ctx context.Context, client *samsa.Client, name string, sources 
 		}
 	}
 	if errors.Is(err, samsa.ErrTopicExists) {
-		if adopted, adoptErr := router.Adopt(ctx, name); adopted || adoptErr != nil {
+		if adopted, adoptErr := router.TopicAdmin().Adopt(ctx, name); adopted || adoptErr != nil {
 			err = adoptErr
 		}
 	}

@@ -80,7 +80,7 @@ func (w *waitLogOpener) createWaitLog(ctx context.Context, source samsa.TopicPar
 	} else {
 		cfg := topics.Wait.Settings(name)
 		cfg.Partitions = len(t.Partitions)
-		err = router.EnsureSupporting(ctx, topics.Wait, cfg, source.Topic)
+		err = router.TopicAdmin().EnsureSupporting(ctx, topics.Wait, cfg, source.Topic)
 	}
 	l, findErr := w.findWaitLog(ctx, source) // another member may have been faster
 	if findErr != nil && err != nil {

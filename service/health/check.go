@@ -231,7 +231,7 @@ func (c *collector) collectGaps(ctx context.Context) {
 	forEachConcurrently(len(suspects), func(i int) {
 		if t, ok := c.router.View.Topic(suspects[i].Topic); ok {
 			p := c.partition(suspects[i])
-			p.Gap = c.router.OffsetsInGaps(ctx, t, p.ID, p.Start, p.HighWatermark-p.Undecided)
+			p.Gap = c.router.Gaps().OffsetsInGaps(ctx, t, p.ID, p.Start, p.HighWatermark-p.Undecided)
 		}
 	})
 }

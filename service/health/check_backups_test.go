@@ -21,7 +21,7 @@ import (
 
 func reportBackup(t *testing.T, client *samsa.Client, r protocol.BackupReport) {
 	t.Helper()
-	require.NoError(t, unexported.Router(client).ReportBackup(t.Context(), r))
+	require.NoError(t, unexported.Router(client).Backups().Report(t.Context(), r))
 }
 
 func TestCheckNoticesBackupThatStopsWithARestart(t *testing.T) {
@@ -71,15 +71,15 @@ func TestCheckReportsUnfinishedRestoreAndNothingElse(t *testing.T) {
 		client, ctx := samsatest.Start(t, 1).Client(), t.Context()
 		router := unexported.Router(client)
 		for _, cfg := range []samsa.TopicConfig{{Name: "mail.dead", Compact: true}, {Name: "orders"}} {
-			topic, err := router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: cfg, Mark: "m"})
+			topic, err := router.Backups().RestoreTopic(ctx, partition.RestoreTopicRequest{Config: cfg, Mark: "m"})
 			require.NoError(t, err)
 			var batch log.Builder
 			batch.Append(time.Now().UnixMilli(), []byte("key"), nil, nil)
 			id := partition.ID{Topic: topic}
-			_, err = router.Load(ctx, partition.LoadRequest{ID: id, Mark: "m", End: gaptest.Size}, batch.Build())
+			_, err = router.Backups().Load(ctx, partition.LoadRequest{ID: id, Mark: "m", End: gaptest.Size}, batch.Build())
 			require.NoError(t, err)
 			if !cfg.Compact {
-				require.NoError(t, router.RestoreGroup(ctx, "mail", "m", 0, []offsets.PartitionCommit{{ID: id}}))
+				require.NoError(t, router.Backups().RestoreGroup(ctx, "mail", "m", 0, []offsets.PartitionCommit{{ID: id}}))
 			}
 		}
 		time.Sleep(2 * stallAfter)
@@ -89,7 +89,7 @@ func TestCheckReportsUnfinishedRestoreAndNothingElse(t *testing.T) {
 		require.EqualValues(t, -1, r.Groups[0].Lag)
 		require.EqualValues(t, -1, r.Topics[2].Records)
 
-		require.NoError(t, router.FinishRestore(ctx, "m"))
+		require.NoError(t, router.Backups().FinishRestore(ctx, "m"))
 		require.EqualValues(t, 1, check(t, client, health.StalledGroup).Groups[0].Lag)
 	})
 }

@@ -16,7 +16,7 @@ func TestLagOmitsRemovedOffsetsAfterCompactionIsTurnedOff(t *testing.T) {
 		client := compacttest.OpenBrokerWithCompactedTopic(t).Client()
 		router := unexported.Router(client)
 		topic, _ := router.View.Topic(compacttest.Topic)
-		require.NoError(t, router.ReplaceTopicConfig(t.Context(), topic, func(topic partition.Topic) (partition.Topic, error) {
+		require.NoError(t, router.TopicAdmin().ReplaceConfig(t.Context(), topic, func(topic partition.Topic) (partition.Topic, error) {
 			topic.Config.Compact = false
 			return topic, nil
 		}))

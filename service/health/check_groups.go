@@ -118,7 +118,7 @@ func (c *collector) coordinatorsUsable() (bool, error) {
 func (c *collector) describeGroup(ctx context.Context, name string) (Group, []backlog, diagnostics.Report, error) {
 	var report diagnostics.Report
 	g := Group{GroupInfo: samsa.GroupInfo{Name: name}, Lag: -1, DeadLetters: -1}
-	in, err := c.router.DescribeGroup(ctx, name)
+	in, err := c.router.Groups().Describe(ctx, name)
 	if err != nil {
 		return g, nil, report, err
 	}
@@ -187,7 +187,7 @@ func (c *collector) noteRunningJobs(ctx context.Context, g samsa.GroupInfo, back
 	if !slices.ContainsFunc(backlogs, func(b backlog) bool { return b.assigned && !c.isProgressing(b) }) {
 		return nil
 	}
-	resp, err := c.router.ShareGroup(ctx, share.Request{Op: share.DescribeLeaseHolders, Group: g.Name})
+	resp, err := c.router.Groups().ShareGroup(ctx, share.Request{Op: share.DescribeLeaseHolders, Group: g.Name})
 	if err != nil {
 		return err
 	}
@@ -245,7 +245,7 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition, startT
 	mayBeKafka := errors.Is(c.statusErrs[p.Leader], samsa.ErrUnsupported)
 	topic, _ := c.router.View.Topic(gp.Topic)
 	id := partition.ID{Topic: topic.ID, Partition: gp.Partition}
-	next := max(c.router.GroupPosition(ctx, id, gp.Committed, startTime), p.Start)
+	next := max(c.router.Gaps().GroupPosition(ctx, id, gp.Committed, startTime), p.Start)
 	b := cluster.Backlog{
 		From: next, Stable: p.HighWatermark - p.Undecided, End: p.HighWatermark,
 		ExpectEmpty: topic.EverCompacted() || mayBeKafka && p.HighWatermark-next <= maxTransactionMarkerLag,
@@ -254,7 +254,7 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition, startT
 		b.Visible = c.askLeader(ctx, gp.TopicPartition, partition.InfoRequest{FindNext: true, From: next}).Next
 	}
 	gp.End, gp.Undecided = b.End, p.Undecided
-	gp.Lag, gp.Gap = c.router.Lag(ctx, topic, gp.Partition, b)
+	gp.Lag, gp.Gap = c.router.Gaps().Lag(ctx, topic, gp.Partition, b)
 	return gp
 }
 

@@ -45,7 +45,7 @@ func (c *collector) listsAllTransactions(ctx context.Context) bool {
 	if !c.underACLs {
 		return true
 	}
-	policy, self, err := c.router.CachedACLs(ctx) // needs Describe on the cluster, as generated IDs do
+	policy, self, err := c.router.ACLs().Cached(ctx) // needs Describe on the cluster, as generated IDs do
 	return err == nil && (self == nil || policy.AllowsAll(*self, acl.Describe, acl.TransactionalID))
 }
 

@@ -49,7 +49,7 @@ func (c *collector) confirmBeyondEnd(ctx context.Context, group string, p samsa.
 	if st, _ := c.router.View.State(id); st.Leader != leader || c.router.RestoreMark(t.ID) != "" {
 		return false
 	}
-	g, err := c.router.DescribeGroup(ctx, group)
+	g, err := c.router.Groups().Describe(ctx, group)
 	return err == nil && slices.ContainsFunc(g.Commits, func(a offsets.FetchAnswer) bool { return a.ID == id && a.Commit.Offset >= p.Committed })
 }
 

@@ -22,7 +22,7 @@ func (c *collector) collectCorruptCoordinators(ctx context.Context) {
 		if !c.isLive(p.Leader) || c.damage(p.Leader, tp) == "" {
 			continue
 		}
-		if _, err := c.router.GroupNamesIn(ctx, []samsa.PartitionID{p.ID}); errors.Is(err, samsa.ErrCorrupt) {
+		if _, err := c.router.Groups().NamesIn(ctx, []samsa.PartitionID{p.ID}); errors.Is(err, samsa.ErrCorrupt) {
 			c.corruptCoordinators.add(tp, &p, nil)
 		}
 	}

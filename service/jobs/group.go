@@ -103,9 +103,9 @@ func (g *groupView) fetchInfo(ctx context.Context) (info group.Info, err error) 
 	defer cancel()
 	g.tolerate(g.router.Sync(syncCtx))
 	if _, ok := g.router.View.Topic(topics.Offsets); !ok && !g.hasDeadLetterTopic() && !g.router.IsKafka() {
-		return info, cmp.Or[error](g.readErr, samsa.ErrUnknownGroup) // DescribeGroup would create that topic
+		return info, cmp.Or[error](g.readErr, samsa.ErrUnknownGroup) // describing a group would create that topic
 	}
-	info, err = g.router.DescribeGroup(ctx, g.name)
+	info, err = g.router.Groups().Describe(ctx, g.name)
 	if info.Share {
 		return info, fmt.Errorf("%w: it is a share group, and only handlers have jobs or can be paused; see its lag and its dead letters", samsa.ErrUnsupported)
 	}

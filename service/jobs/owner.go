@@ -121,7 +121,7 @@ func (g *groupView) roundTrip(ctx context.Context, producer *samsa.Producer, req
 // dead-letter topic.
 func (g *groupView) createControlTopic(ctx context.Context) error {
 	cfg := topics.Control.Settings(topics.ControlTopic(g.name))
-	if err := g.router.EnsureSupporting(ctx, topics.Control, cfg, topics.DeadLetterTopic(g.name)); err != nil && !errors.Is(err, samsa.ErrTopicExists) {
+	if err := g.router.TopicAdmin().EnsureSupporting(ctx, topics.Control, cfg, topics.DeadLetterTopic(g.name)); err != nil && !errors.Is(err, samsa.ErrTopicExists) {
 		return fmt.Errorf("requests to handlers need topic %q: %w", cfg.Name, err)
 	}
 	return nil

@@ -170,7 +170,7 @@ func (c *confirmation) isConfirmed(member string) bool {
 
 // pendingMembers returns the IDs of the current members that have not confirmed the pause.
 func (c *confirmation) pendingMembers(ctx context.Context) (ids []string, _ error) {
-	info, err := c.router.DescribeGroup(ctx, c.name)
+	info, err := c.router.Groups().Describe(ctx, c.name)
 	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) {
 		return nil, err
 	}

@@ -189,7 +189,7 @@ func TestMetricsReportClientStatsLagAndClusterHealth(t *testing.T) {
 	recs, err := consumer.Poll(t.Context(), 2)
 	require.NoError(t, err)
 	require.NoError(t, consumer.Commit(t.Context(), recs...))
-	require.NoError(t, unexported.Router(client).ReportBackup(t.Context(), protocol.BackupReport{Archive: "a", Complete: true, Age: time.Hour}))
+	require.NoError(t, unexported.Router(client).Backups().Report(t.Context(), protocol.BackupReport{Archive: "a", Complete: true, Age: time.Hour}))
 
 	got := collectMetrics(t)
 	require.GreaterOrEqual(t, got["samsa.backup.age archive=a"], int64(3600))

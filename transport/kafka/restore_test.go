@@ -26,14 +26,14 @@ func TestGroupStartedDuringRestoreStartsAtRestoredCommit(t *testing.T) {
 			require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "live"}))
 			c.Seed(t, "live", samsatest.Record{})
 			router := unexported.Router(c.Client())
-			topic, err := router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "restored"}, Mark: "m"})
+			topic, err := router.Backups().RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "restored"}, Mark: "m"})
 			require.NoError(t, err)
 			id := partition.ID{Topic: topic}
 			var b log.Builder
 			for range 5 {
 				b.Append(1, nil, nil, nil)
 			}
-			_, err = router.Load(ctx, partition.LoadRequest{ID: id, Mark: "m", End: 1 << 32}, b.Build())
+			_, err = router.Backups().Load(ctx, partition.LoadRequest{ID: id, Mark: "m", End: 1 << 32}, b.Build())
 			require.NoError(t, err)
 
 			cl := newGroupConsumer(t, c, "live", protocol, kgo.ConsumeTopics("live", "restored"),
@@ -55,8 +55,8 @@ func TestGroupStartedDuringRestoreStartsAtRestoredCommit(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, kerr.CoordinatorLoadInProgress.Code, resp.Groups[0].ErrorCode)
 
-			require.NoError(t, router.RestoreGroup(ctx, "g", "m", 0, []offsets.PartitionCommit{{ID: id, Offset: 3}}))
-			require.NoError(t, router.FinishRestore(ctx, "m"))
+			require.NoError(t, router.Backups().RestoreGroup(ctx, "g", "m", 0, []offsets.PartitionCommit{{ID: id, Offset: 3}}))
+			require.NoError(t, router.Backups().FinishRestore(ctx, "m"))
 			require.EqualValues(t, 3, next("restored"))
 		})
 	}

@@ -19,12 +19,12 @@ const maxLiveKeys = 1000
 
 // Find returns the leftovers of one group.
 func Find(ctx context.Context, router *cluster.Router, inv topics.Inventory, group string) ([]topics.Leftover, error) {
-	if _, ok := router.View.Topic(topics.Offsets); !ok { // DescribeGroup would create it
+	if _, ok := router.View.Topic(topics.Offsets); !ok { // describing a group would create it
 		return inv.OfDeletedGroup(group), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	info, err := router.DescribeGroup(ctx, group)
+	info, err := router.Groups().Describe(ctx, group)
 	if errors.Is(err, partition.UnknownGroup) {
 		return inv.OfDeletedGroup(group), nil
 	} else if err != nil {
@@ -97,7 +97,7 @@ func isEmpty(ctx context.Context, router *cluster.Router, topic partition.TopicC
 
 // committedOffset returns 0 if the group has no commit in the partition.
 func committedOffset(ctx context.Context, router *cluster.Router, group string, id partition.ID) (log.Offset, error) {
-	info, err := router.DescribeGroup(ctx, group)
+	info, err := router.Groups().Describe(ctx, group)
 	if errors.Is(err, partition.UnknownGroup) {
 		return 0, nil
 	}

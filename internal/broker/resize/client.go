@@ -181,7 +181,7 @@ func measure(ctx context.Context, r *cluster.Router, c Cluster) usage {
 			continue
 		}
 		wg.Go(func() {
-			status, err := r.BrokerStatus(ctx, b.ID)
+			status, err := r.BrokerAdmin().Status(ctx, b.ID)
 			if err != nil {
 				return
 			}

@@ -187,7 +187,7 @@ func (e *Executor) unusableVoters(ctx context.Context, c Cluster) []partition.Br
 	var wg sync.WaitGroup
 	for i, id := range others {
 		wg.Go(func() {
-			status, err := e.Router.BrokerStatus(ctx, id)
+			status, err := e.Router.BrokerAdmin().Status(ctx, id)
 			usable[i] = err == nil && status.Voting || errors.Is(err, partition.Denied) // a refusal proves that it runs
 		})
 	}

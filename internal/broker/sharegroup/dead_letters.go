@@ -193,14 +193,14 @@ func newLetter(topic string, p partition.PartitionID, rec log.Record, failed sha
 func (w *deadLetterWriter) append(ctx context.Context, source string, batch log.Batch) error {
 	name := topics.DeadLetterTopic(w.group)
 	cfg := topics.DeadLetters.Settings(name)
-	if err := w.Router.EnsureSupporting(ctx, topics.DeadLetters, cfg, source); err != nil && !errors.Is(err, partition.TopicExists) {
+	if err := w.Router.TopicAdmin().EnsureSupporting(ctx, topics.DeadLetters, cfg, source); err != nil && !errors.Is(err, partition.TopicExists) {
 		return err
 	}
 	t, err := w.Router.Find(ctx, name)
 	if err != nil {
 		return err
 	}
-	adopted, err := w.Router.Adopt(ctx, name)
+	adopted, err := w.Router.TopicAdmin().Adopt(ctx, name)
 	if err != nil {
 		return err
 	}

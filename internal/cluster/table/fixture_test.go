@@ -245,5 +245,5 @@ func (w *watchedTable) requireOneStep(want map[string]int) {
 
 // grow adds partitions as Kafka's tools do, although the topic has records.
 func (f *fixture) grow(total int) {
-	require.NoError(f, unexported.Router(f.admin()).Grow(f.ctx, prices.Name, total))
+	require.NoError(f, unexported.Router(f.admin()).TopicAdmin().Grow(f.ctx, prices.Name, total))
 }

@@ -76,7 +76,7 @@ func runSchedule(f *fixture, cfg samsa.TopicConfig, rng *rand.Rand) {
 		}},
 		{"add partition", 1, func() {
 			partitions++
-			require.NoError(f, unexported.Router(f.admin()).Grow(f.ctx, cfg.Name, partitions))
+			require.NoError(f, unexported.Router(f.admin()).TopicAdmin().Grow(f.ctx, cfg.Name, partitions))
 		}},
 		{"recreate", 1, func() { f.recreateTopic(cfg); partitions = 1 }},
 		{"reopen", 1, func() {

@@ -187,7 +187,7 @@ func (t *Table) Wait(ctx context.Context, id partition.ID, offset log.Offset, ep
 func (t *Table) isInRestoreGap(ctx context.Context, id partition.ID, offset, stable log.Offset) bool {
 	topic, _ := t.router.View.TopicByID(id.Topic)
 	return t.router.View.Cluster() != t.firstCluster &&
-		t.router.OffsetsInGaps(ctx, topic, id.Partition, offset, min(offset+cluster.MinGap, stable)) == cluster.MinGap
+		t.router.Gaps().OffsetsInGaps(ctx, topic, id.Partition, offset, min(offset+cluster.MinGap, stable)) == cluster.MinGap
 }
 
 // await waits until stop returns true for the table's status in the given cluster, or until the

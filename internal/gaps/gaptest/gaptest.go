@@ -24,7 +24,7 @@ func Append(t testing.TB, client *samsa.Client, topics ...string) {
 		for p := range topic.Partitions {
 			id, _, end, err := router.Bounds(t.Context(), name, partition.PartitionID(p))
 			if err == nil {
-				_, err = router.Load(t.Context(), partition.LoadRequest{ID: id, End: end + Size}, nil)
+				_, err = router.Backups().Load(t.Context(), partition.LoadRequest{ID: id, End: end + Size}, nil)
 			}
 			if err != nil {
 				t.Fatal(err)

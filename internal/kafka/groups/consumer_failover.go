@@ -43,7 +43,7 @@ func (mgr *Manager) adoptFailedOverMember(ctx context.Context, client Client, re
 func (mgr *Manager) fetchConsumerMember(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) (group.MemberInfo, int16) {
 	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
-	info, err := mgr.router.DescribeGroup(ctx, req.Group)
+	info, err := mgr.router.Groups().Describe(ctx, req.Group)
 	switch {
 	case errors.Is(err, partition.UnknownGroup):
 		return group.MemberInfo{}, errcode.GroupIDNotFound

@@ -47,7 +47,7 @@ func (b *bank) lookUpRegister(ctx context.Context) (latest []move, _ error) {
 	for coin := range registeredCoins {
 		q.Keys = append(q.Keys, move{coin: coin}.registerEntry().Key)
 	}
-	result, err := r.LookUpKeys(ctx, registerTopic, id, q)
+	result, err := r.Keys().LookUp(ctx, registerTopic, id, q)
 	if err != nil {
 		return nil, err
 	}

@@ -217,7 +217,7 @@ func prepareIndexRebuild(sh *shop) func() {
 			id, err := router.ResolvePartition(sh.Context(), bulkTopic, p.ID())
 			require.NoError(sh, err)
 			query := cluster.KeyQuery{MinOffset: cluster.HighWatermark, Keys: [][]byte{[]byte("0")}}
-			_, err = router.LookUpKeys(sh.Context(), bulkTopic, id, query)
+			_, err = router.Keys().LookUp(sh.Context(), bulkTopic, id, query)
 			require.NoError(sh, err)
 		}
 	}

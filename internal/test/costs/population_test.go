@@ -227,7 +227,7 @@ func (f *fixture) startClassicJoin(wg *sync.WaitGroup, member, topic string) {
 			Subscription: classic.Subscription{Topics: []string{topic}},
 		},
 	}
-	wg.Go(func() { f.router.ClassicGroup(f.t.Context(), req) })
+	wg.Go(func() { f.router.Groups().ClassicGroup(f.t.Context(), req) })
 	synctest.Wait()
 }
 

@@ -35,7 +35,7 @@ func TestNewTopicsOfPatternStayHidden(t *testing.T) {
 		f.create("tenant-1", 1)
 		f.create("tenant-2", 1)
 		router := unexported.Router(f.dialRestricted("tenant-1"))
-		info, err := router.DescribeGroup(f.Context(), "mail")
+		info, err := router.Groups().Describe(f.Context(), "mail")
 		require.NoError(f, err)
 		visible, err := router.Find(f.Context(), "tenant-1")
 		require.NoError(f, err)

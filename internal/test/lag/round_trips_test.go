@@ -55,7 +55,7 @@ func TestNoCallNeedsARoundTripPerPartition(t *testing.T) {
 			"IsUnused": func() error {
 				router := unexported.Router(f.client)
 				topic, _ := router.View.Topic("unused")
-				return errorOf(router.IsUnused(ctx, topic))
+				return errorOf(router.TopicAdmin().IsUnused(ctx, topic))
 			},
 			"start by time": func() error {
 				c, err := f.client.NewConsumer(samsa.ConsumerConfig{Topics: []string{"orders"}, AllPartitions: true, Start: samsa.StartAt(time.UnixMilli(1))})

@@ -34,7 +34,7 @@ func (s *service) footprint() footprint {
 		}
 	}
 	for _, name := range s.groups() {
-		info, err := unexported.Router(s.Client).DescribeGroup(s.t.Context(), name)
+		info, err := unexported.Router(s.Client).Groups().Describe(s.t.Context(), name)
 		require.NoError(s.t, err)
 		f.commits += len(info.Commits)
 	}

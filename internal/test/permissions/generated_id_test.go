@@ -36,7 +36,7 @@ func (f *fixture) inTransaction(client *samsa.Client, during func(txn.Info)) err
 	require.NoError(f.t, err)
 	return transactor.Do(f.ctx, func(tx *samsa.Tx) error {
 		require.NoError(f.t, errors.Join(tx.Send(record("rides", "first")), tx.Flush()))
-		open, err := routerOf(f.root).Transactions(f.ctx, txn.ListRequest{Unfinished: true})
+		open, err := routerOf(f.root).Transactions().List(f.ctx, txn.ListRequest{Unfinished: true})
 		require.NoError(f.t, err)
 		require.Len(f.t, open, 1)
 		during(open[0])
@@ -45,7 +45,7 @@ func (f *fixture) inTransaction(client *samsa.Client, during func(txn.Info)) err
 }
 
 func (f *fixture) initID(client *samsa.Client, name string) partition.Code {
-	resp, _ := routerOf(client).InitTransactions(f.ctx, txn.InitRequest{Name: name, Owner: cluster.NewUUID(), TimeoutMs: 1000})
+	resp, _ := routerOf(client).Transactions().InitTransactions(f.ctx, txn.InitRequest{Name: name, Owner: cluster.NewUUID(), TimeoutMs: 1000})
 	return resp.Code
 }
 
@@ -56,11 +56,11 @@ func (f *fixture) requireForeign(info txn.Info) {
 	rides, err := r.Find(f.ctx, "rides")
 	require.NoError(f.t, err)
 	require.Equal(f.t, partition.Denied, f.initID(f.alice, info.Name))
-	joined, _ := r.JoinTransaction(f.ctx, txn.JoinRequest{Name: info.Name, Producer: info.Producer, Add: true, Participants: []txn.Participant{{Group: "mail"}}})
+	joined, _ := r.Transactions().JoinTransaction(f.ctx, txn.JoinRequest{Name: info.Name, Producer: info.Producer, Add: true, Participants: []txn.Participant{{Group: "mail"}}})
 	require.Equal(f.t, partition.Denied, joined.Code)
-	committed, _ := r.CommitInTransaction(f.ctx, txn.CommitRequest{Name: info.Name, Producer: info.Producer, Add: true, Group: "mail"})
+	committed, _ := r.Transactions().CommitInTransaction(f.ctx, txn.CommitRequest{Name: info.Name, Producer: info.Producer, Add: true, Group: "mail"})
 	require.Equal(f.t, partition.Denied, committed.Code)
-	_, err = r.EndTransaction(f.ctx, txn.EndRequest{Name: info.Name, Producer: info.Producer, Bump: true})
+	_, err = r.Transactions().EndTransaction(f.ctx, txn.EndRequest{Name: info.Name, Producer: info.Producer, Bump: true})
 	require.ErrorContains(f.t, err, "which another principal has generated")
 	require.ErrorIs(f.t, f.alice.AbortTransaction(f.ctx, info.Name), samsa.ErrDenied)
 
@@ -112,7 +112,7 @@ func TestDescribingAForeignIDNeedsDescribeOnTheCluster(t *testing.T) {
 		bank := f.tenants()
 		require.NoError(t, f.inTransaction(bank, func(info txn.Info) {
 			describe := func(c *samsa.Client) ([]txn.Info, error) {
-				return routerOf(c).Transactions(f.ctx, txn.ListRequest{Name: info.Name})
+				return routerOf(c).Transactions().List(f.ctx, txn.ListRequest{Name: info.Name})
 			}
 			require.ErrorIs(t, errorOf(describe(f.alice)), samsa.ErrDenied)
 			f.grant(on(samsa.ResourceCluster, samsa.ACLDescribe, ""))
@@ -153,7 +153,7 @@ func TestTransactorReplacesAnExpiredIDThatAnotherPrincipalHasClaimed(t *testing.
 		transactor := f.transactor(f.tenants(), "")
 		send := func(tx *samsa.Tx) error { return tx.Send(record("rides", "v")) }
 		require.NoError(t, transactor.Do(f.ctx, send))
-		ids, err := routerOf(f.root).Transactions(f.ctx, txn.ListRequest{})
+		ids, err := routerOf(f.root).Transactions().List(f.ctx, txn.ListRequest{})
 		require.NoError(t, err)
 		time.Sleep(txn.RandomNameExpiry + time.Minute)
 		require.Equal(t, partition.OK, f.initID(f.alice, ids[0].Name))
@@ -167,16 +167,16 @@ func TestUnclaimedIDKeepsWorkingAndIsClaimedAtItsNextInit(t *testing.T) {
 		bank := f.tenants()
 		f.grant(on(samsa.ResourceCluster, samsa.ACLDescribe, ""))
 		req := txn.InitRequest{Name: txn.RandomNamePrefix + "old", Owner: cluster.NewUUID(), TimeoutMs: 60_000}
-		first, err := routerOf(f.Broker(1).Client()).InitTransactions(f.ctx, req)
+		first, err := routerOf(f.Broker(1).Client()).Transactions().InitTransactions(f.ctx, req)
 		require.NoError(t, err)
-		listed, err := routerOf(f.alice).Transactions(f.ctx, txn.ListRequest{})
+		listed, err := routerOf(f.alice).Transactions().List(f.ctx, txn.ListRequest{})
 		require.NoError(t, err)
 		require.Empty(t, listed)
 
 		req.Previous = first.Producer
-		second, err := routerOf(bank).InitTransactions(f.ctx, req)
+		second, err := routerOf(bank).Transactions().InitTransactions(f.ctx, req)
 		require.NoError(t, err)
-		_, err = routerOf(bank).JoinTransaction(f.ctx, txn.JoinRequest{Name: req.Name, Producer: second.Producer, Add: true, Participants: []txn.Participant{{Group: "mail"}}})
+		_, err = routerOf(bank).Transactions().JoinTransaction(f.ctx, txn.JoinRequest{Name: req.Name, Producer: second.Producer, Add: true, Participants: []txn.Participant{{Group: "mail"}}})
 		require.NoError(t, err)
 		f.requireForeign(txn.Info{Name: req.Name, Producer: second.Producer})
 	})

@@ -40,7 +40,7 @@ func addReader(t *testing.T, admin *samsa.Client, group, topic string) {
 func findOtherReaders(t *testing.T, client *samsa.Client, names ...string) ([]protocol.OtherReader, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	return unexported.Router(client).FindOtherReaders(ctx, "mail", names)
+	return unexported.Router(client).Groups().FindOtherReaders(ctx, "mail", names)
 }
 
 func requireOtherReader(t *testing.T, client *samsa.Client, topic string, want protocol.OtherReader) {

@@ -55,10 +55,10 @@ func TestRequireACLsProtectsAnEmptyDirectory(t *testing.T) {
 func TestRequireACLsAppliesBeforeTheBrokerHasCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := openRequiring(t, samsa.Config{FS: vfs.NewMemFS(), Voters: []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}})
-		policy, current := routerOf(b.Client()).StoredPolicy()
+		policy, current := routerOf(b.Client()).ACLs().StoredPolicy()
 		require.False(t, current)
 		require.True(t, policy.Enforced())
-		again, _ := routerOf(b.Client()).StoredPolicy()
+		again, _ := routerOf(b.Client()).ACLs().StoredPolicy()
 		require.Same(t, policy, again, "another pointer would count as a change of the ACLs")
 	})
 }

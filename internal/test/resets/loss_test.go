@@ -100,7 +100,7 @@ func (f *fixture) handle(formerGroup string) int {
 
 // stored returns the first commit of a group, as its coordinator has it.
 func (f *fixture) stored(group string) offsets.Commit {
-	info, err := unexported.Router(f.client).DescribeGroup(f.Context(), group)
+	info, err := unexported.Router(f.client).Groups().Describe(f.Context(), group)
 	require.NoError(f, err)
 	commit := info.Commits[0].Commit
 	commit.Timestamp = 0

@@ -33,7 +33,7 @@ func TestLargeCommitSurvivesCoordinatorFailover(t *testing.T) {
 		})
 
 		require.NoError(t, c.Kill(coordinator))
-		info, err := router.DescribeGroup(ctx, "g")
+		info, err := router.Groups().Describe(ctx, "g")
 		require.NoError(t, err)
 		require.Len(t, info.Commits, 1)
 		require.Equal(t, commit.Offset, info.Commits[0].Commit.Offset)

@@ -67,7 +67,7 @@ func (k *keyedTopic) lookUp(ctx context.Context, first, end int, minOffset log.O
 	for key := first; key < end; key++ {
 		q.Keys = append(q.Keys, k.record(key, nil).Key)
 	}
-	return unexported.Router(k.client).LookUpKeys(ctx, k.name, k.id, q)
+	return unexported.Router(k.client).Keys().LookUp(ctx, k.name, k.id, q)
 }
 
 func (k *keyedTopic) requireValues(first, end int, value []byte) (liveKeys int) {

@@ -53,14 +53,14 @@ type restoringTopic struct {
 func beginRestore(ctx context.Context, t *testing.T, client *samsa.Client, cfg samsa.TopicConfig) restoringTopic {
 	t.Helper()
 	router := unexported.Router(client)
-	id, err := router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: cfg, Mark: testMark})
+	id, err := router.Backups().RestoreTopic(ctx, partition.RestoreTopicRequest{Config: cfg, Mark: testMark})
 	require.NoError(t, err)
 	return restoringTopic{t, ctx, router, partition.ID{Topic: id}}
 }
 
 func (r restoringTopic) tryLoad(req partition.LoadRequest, batches []byte) (samsa.Offset, error) {
 	req.ID, req.Mark = r.id, testMark
-	return r.router.Load(r.ctx, req, batches)
+	return r.router.Backups().Load(r.ctx, req, batches)
 }
 
 func (r restoringTopic) load(req partition.LoadRequest, firsts ...samsa.Offset) samsa.Offset {
@@ -71,12 +71,12 @@ func (r restoringTopic) load(req partition.LoadRequest, firsts ...samsa.Offset) 
 }
 
 func (r restoringTopic) commit(group string, offset samsa.Offset) error {
-	return r.router.RestoreGroup(r.ctx, group, testMark, 0, []offsets.PartitionCommit{{ID: r.id, Offset: offset}})
+	return r.router.Backups().RestoreGroup(r.ctx, group, testMark, 0, []offsets.PartitionCommit{{ID: r.id, Offset: offset}})
 }
 
 func (r restoringTopic) finish() {
 	r.t.Helper()
-	require.NoError(r.t, r.router.FinishRestore(r.ctx, testMark))
+	require.NoError(r.t, r.router.Backups().FinishRestore(r.ctx, testMark))
 }
 
 // requireOffsets checks the offsets of all records in partition 0 of a topic.
@@ -100,14 +100,14 @@ func TestRestoreKeepsOffsetsAndCoversHoles(t *testing.T) {
 	forOneAndThreeBrokers(t, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		const far, gap = 40_000_000_000, 1_000_000_000
 		r := beginRestore(ctx, t, c.Client(), samsa.TopicConfig{Name: ordersTopic})
-		require.Equal(t, map[partition.UUID]string{r.id.Topic: testMark}, r.router.RestoreMarks())
+		require.Equal(t, map[partition.UUID]string{r.id.Topic: testMark}, r.router.Backups().RestoreMarks())
 		require.EqualValues(t, 0, r.load(partition.LoadRequest{Follows: 1, End: 50}, 10), "the request does not follow the log")
 		require.EqualValues(t, 22, r.load(partition.LoadRequest{}, 10, 12, 20))
 		require.EqualValues(t, 22, r.load(partition.LoadRequest{}, 10, 12), "a repeat")
 		require.EqualValues(t, far+gap, r.load(partition.LoadRequest{Follows: 14, End: far + gap, Start: 11}, 20, far))
 		r.finish()
 		r.finish()
-		require.Empty(t, r.router.RestoreMarks())
+		require.Empty(t, r.router.Backups().RestoreMarks())
 
 		sendToPartition(ctx, t, c.Client(), ordersTopic, 0, "new")
 		requireOffsets(ctx, t, c.Client(), ordersTopic, 11, 12, 13, 20, 21, far, far+1, far+gap)
@@ -228,14 +228,14 @@ func TestLoadRejectsInvalidRequests(t *testing.T) {
 			"unknown topic":          {partition.LoadRequest{Mark: testMark}, nil, partition.TopicDeleted},
 			"unknown partition":      {partition.LoadRequest{ID: partition.ID{Topic: r.id.Topic, Partition: 1}}, nil, partition.UnknownPartition},
 		} {
-			_, err := r.router.Load(ctx, tt.req, tt.batches)
+			_, err := r.router.Backups().Load(ctx, tt.req, tt.batches)
 			require.ErrorIs(t, err, tt.want, name)
 		}
 		require.EqualValues(t, 2, r.load(partition.LoadRequest{}))
 
 		require.NoError(t, c.Client().DeleteTopic(ctx, ordersTopic))
 		require.ErrorIs(t, r.commit("g", 1), partition.TopicDeleted)
-		_, err = r.router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: ordersTopic}, Topic: r.id.Topic, Mark: testMark})
+		_, err = r.router.Backups().RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: ordersTopic}, Topic: r.id.Topic, Mark: testMark})
 		require.ErrorIs(t, err, partition.TopicIDUsed)
 	})
 }
@@ -247,7 +247,7 @@ func TestLoadWithoutMarkSkipsOffsetsOfLiveTopic(t *testing.T) {
 		require.NoError(t, err)
 		for _, want := range []samsa.Offset{1000, 1001} {
 			sendNumbered(ctx, t, producer, ordersTopic, 0, 1)
-			end, err := router.Load(ctx, partition.LoadRequest{ID: id, End: 1000}, nil)
+			end, err := router.Backups().Load(ctx, partition.LoadRequest{ID: id, End: 1000}, nil)
 			require.NoError(t, err)
 			require.Equal(t, want, end)
 		}
@@ -405,8 +405,8 @@ func TestCommitRestoredSplitsLargeStateAndReplacesEpochs(t *testing.T) {
 		for p := range partition.PartitionID(150) {
 			commits = append(commits, offsets.PartitionCommit{ID: partition.ID{Topic: r.id.Topic, Partition: p}, Offset: 9, Epoch: 7, Metadata: metadata})
 		}
-		require.NoError(t, r.router.RestoreGroup(ctx, "g", testMark, 0, commits))
-		info, err := r.router.DescribeGroup(ctx, "g")
+		require.NoError(t, r.router.Backups().RestoreGroup(ctx, "g", testMark, 0, commits))
+		info, err := r.router.Groups().Describe(ctx, "g")
 		require.NoError(t, err)
 		require.Len(t, info.Commits, len(commits))
 		for _, got := range info.Commits {
@@ -424,7 +424,7 @@ func TestRestoreContinuesAfterRecoveryFromLostQuorum(t *testing.T) {
 	withRecoverableCluster(t, 3, func(t *testing.T, c *recoverableCluster) {
 		r := beginRestore(c.ctx, t, c.dial(1, 2, 3), samsa.TopicConfig{Name: ordersTopic})
 		r.load(partition.LoadRequest{}, 10)
-		before, err := r.router.ClusterIDs(c.ctx)
+		before, err := r.router.Backups().ClusterIDs(c.ctx)
 		require.NoError(t, err)
 		require.Len(t, before, 1)
 		c.destroy(2, 3)
@@ -434,7 +434,7 @@ func TestRestoreContinuesAfterRecoveryFromLostQuorum(t *testing.T) {
 			resumed := beginRestore(c.ctx, t, client, samsa.TopicConfig{Name: ordersTopic})
 			require.Equal(t, r.id, resumed.id)
 			require.EqualValues(t, 22, resumed.load(partition.LoadRequest{Follows: 12}, 20))
-			ids, err := resumed.router.ClusterIDs(c.ctx)
+			ids, err := resumed.router.Backups().ClusterIDs(c.ctx)
 			require.NoError(t, err)
 			require.Equal(t, []partition.UUID{resumed.router.View.Cluster(), before[0]}, ids)
 		}

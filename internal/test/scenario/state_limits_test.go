@@ -222,14 +222,14 @@ func TestGeneratedIDsExpireEarlyNearTheirLimit(t *testing.T) {
 		synctest.Wait()
 
 		// One open transaction takes all of the limit but 150.
-		hog, err := router.InitTransactions(ctx, txn.InitRequest{Name: "hog", Owner: partition.UUID{1}, TimeoutMs: 900_000})
+		hog, err := router.Transactions().InitTransactions(ctx, txn.InitRequest{Name: "hog", Owner: partition.UUID{1}, TimeoutMs: 900_000})
 		require.NoError(t, err)
 		for round, want := range []partition.Code{partition.OK, partition.TooManyTransactions} {
 			join := txn.JoinRequest{Name: "hog", Producer: hog.Producer, Add: true}
 			for i := range (c.Broker(1).Limits()[limits.Transactions].Max - 150) / 2 {
 				join.Participants = append(join.Participants, txn.Participant{Group: fmt.Sprint(round, i)})
 			}
-			resp, err := router.JoinTransaction(ctx, join)
+			resp, err := router.Transactions().JoinTransaction(ctx, join)
 			require.NoError(t, err)
 			require.Equal(t, want, resp.Code)
 		}

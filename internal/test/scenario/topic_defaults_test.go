@@ -42,7 +42,7 @@ func TestNewTopicsGetMurmur2UntilOneHasXXHash(t *testing.T) {
 
 		for source, want := range map[string]samsa.KeyHash{"first": samsa.Murmur2, "second": samsa.XXHash64} {
 			cfg := topics.Wait.Settings(topics.WaitTopic("mail", source))
-			require.NoError(t, unexported.Router(client).EnsureSupporting(ctx, topics.Wait, cfg, source))
+			require.NoError(t, unexported.Router(client).TopicAdmin().EnsureSupporting(ctx, topics.Wait, cfg, source))
 			require.Equal(t, want, mustInfo(ctx, t, client, cfg.Name).Config.KeyHash, source)
 		}
 	})

@@ -81,9 +81,9 @@ func TestUnjoinedTransactionBlocksReadersOnlyBriefly(t *testing.T) {
 		"its owner is cut off": {timeout + txn.UnjoinedCheckInterval, func(*transactionFixture) {}},
 		"its epoch rises": {2 * txn.UnjoinedCheckInterval, func(f *transactionFixture) {
 			router := unexported.Router(f.broker.Client())
-			ids, err := router.Transactions(f.ctx, txn.ListRequest{})
+			ids, err := router.Transactions().List(f.ctx, txn.ListRequest{})
 			require.NoError(f.t, err)
-			_, err = router.EndTransaction(f.ctx, txn.EndRequest{Name: ids[0].Name, Producer: ids[0].Producer, Bump: true})
+			_, err = router.Transactions().EndTransaction(f.ctx, txn.EndRequest{Name: ids[0].Name, Producer: ids[0].Producer, Bump: true})
 			require.NoError(f.t, err)
 		}},
 	} {
@@ -189,7 +189,7 @@ func TestGeneratedIDSharesThePartitionOfItsGroup(t *testing.T) {
 		consumer := f.consumer("x")
 		f.poll(consumer)
 		require.NoError(f.t, f.transactor(samsa.TransactorConfig{Consumer: consumer}).Do(f.ctx, func(*samsa.Tx) error { return nil }))
-		ids, err := unexported.Router(f.Client).TransactionsIn(f.ctx, txn.ListRequest{Partition: group.PartitionOf("g", topics.OffsetsPartitions)})
+		ids, err := unexported.Router(f.Client).Transactions().ListIn(f.ctx, txn.ListRequest{Partition: group.PartitionOf("g", topics.OffsetsPartitions)})
 		require.NoError(f.t, err)
 		require.Len(f.t, ids, 1)
 		require.EqualValues(f.t, 1, f.committed())

@@ -424,6 +424,6 @@ func TestOwnerAbortsBehindOldMarkersWithoutHelpFromTheCoordinator(t *testing.T) 
 
 // isCurrent reports whether the only transactional ID has an identity.
 func (f *transactionFixture) isCurrent(id txn.Identity) bool {
-	all, err := unexported.Router(f.broker.Client()).Transactions(f.ctx, txn.ListRequest{})
+	all, err := unexported.Router(f.broker.Client()).Transactions().List(f.ctx, txn.ListRequest{})
 	return err == nil && all[0].Producer == id
 }

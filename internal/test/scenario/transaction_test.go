@@ -135,7 +135,7 @@ func (f *transactionFixture) committed() samsa.Offset {
 }
 
 func (f *transactionFixture) unfinished() []txn.Info {
-	all, err := unexported.Router(f.broker.Client()).Transactions(f.ctx, txn.ListRequest{Unfinished: true})
+	all, err := unexported.Router(f.broker.Client()).Transactions().List(f.ctx, txn.ListRequest{Unfinished: true})
 	require.NoError(f.t, err)
 	return all
 }
@@ -257,7 +257,7 @@ func TestTransactorOutlivesItsExpiredID(t *testing.T) {
 		tr := f.transactor(samsa.TransactorConfig{})
 		require.NoError(f.t, tr.Do(f.ctx, sendBoth("1")))
 		time.Sleep(txn.RandomNameExpiry + time.Minute)
-		all, err := unexported.Router(f.Client).Transactions(f.ctx, txn.ListRequest{})
+		all, err := unexported.Router(f.Client).Transactions().List(f.ctx, txn.ListRequest{})
 		require.NoError(f.t, err)
 		require.Empty(f.t, all)
 		require.NoError(f.t, tr.Do(f.ctx, sendBoth("2")))
@@ -272,7 +272,7 @@ func TestShortLivedTransactorsShareAnID(t *testing.T) {
 			return errors.Join(tr.Do(f.ctx, sendBoth(value)), tr.Close())
 		}
 		countIDs := func() int {
-			all, err := unexported.Router(f.Client).Transactions(f.ctx, txn.ListRequest{})
+			all, err := unexported.Router(f.Client).Transactions().List(f.ctx, txn.ListRequest{})
 			require.NoError(f.t, err)
 			return len(all)
 		}
@@ -292,12 +292,12 @@ func TestTransactorRecoversIfAPartitionIsAheadOfTheCoordinator(t *testing.T) {
 	withTransactions(t, func(f *transactionFixture) {
 		tr, router := f.transactor(samsa.TransactorConfig{ID: "job"}), unexported.Router(f.broker.Client())
 		require.NoError(f.t, tr.Do(f.ctx, sendBoth("1")))
-		ids, err := router.Transactions(f.ctx, txn.ListRequest{})
+		ids, err := router.Transactions().List(f.ctx, txn.ListRequest{})
 		require.NoError(f.t, err)
 		a, err := router.ResolvePartition(f.ctx, "a", 0)
 		require.NoError(f.t, err)
 		// As if an unclean election had made the coordinator forget a thousand transactions.
-		require.NoError(f.t, router.DeliverMarker(f.ctx, txn.Participant{Partition: a}, log.Marker{ProducerID: ids[0].Producer.ID, ProducerEpoch: 1000, Serial: 1000}))
+		require.NoError(f.t, router.Transactions().DeliverMarker(f.ctx, txn.Participant{Partition: a}, log.Marker{ProducerID: ids[0].Producer.ID, ProducerEpoch: 1000, Serial: 1000}))
 
 		require.ErrorIs(f.t, tr.Do(f.ctx, sendBoth("2")), samsa.ErrAborted)
 		require.NoError(f.t, tr.Do(f.ctx, sendBoth("3")))

@@ -100,7 +100,7 @@ func (sim *simulation) addLedgerPartition() {
 	name := pick(sim, ledgerTopics...).Name
 	count := len(unexported.KnownPartitions(sim.client, name))
 	sim.logEvent("add partition %d to %s", count, name)
-	sim.must(unexported.Router(sim.client).Grow(sim.ctx, name, count+1)) // even if it is compacted, as Kafka's tools do
-	sim.sleep(15 * time.Second)                                          // wait until all producers have the change
+	sim.must(unexported.Router(sim.client).TopicAdmin().Grow(sim.ctx, name, count+1)) // even if it is compacted, as Kafka's tools do
+	sim.sleep(15 * time.Second)                                                       // wait until all producers have the change
 	sim.sendPayments()
 }

@@ -118,7 +118,7 @@ func (sim *simulation) alterRetention() {
 func (sim *simulation) addPartition() {
 	t := sim.topics[pick(sim, allTopics...)]
 	sim.logEvent("add partition %d to %s", t.Partitions, t.Name)
-	sim.must(unexported.Router(sim.client).Grow(sim.ctx, t.Name, t.Partitions+1)) // even if it is compacted, as Kafka's tools do
+	sim.must(unexported.Router(sim.client).TopicAdmin().Grow(sim.ctx, t.Name, t.Partitions+1)) // even if it is compacted, as Kafka's tools do
 	sim.withLock(func() { t.Partitions, sim.rebalancedAt = t.Partitions+1, time.Now() })
 }
 

@@ -47,7 +47,7 @@ var reverts = []overlay.Bug{
 	{Name: "paused partitions fill the fetch buffer", Rules: "progress",
 		Edits: overlay.Replace("group/consume/buffer.go", "if p.paused || p.removed {", "if p.removed {")},
 	{Name: "an altered topic breaks the next start", Rules: "availability",
-		Edits: overlay.Replace("client.go", "c.router.EnsureTopic(ctx, cfg)", "c.CreateTopic(ctx, cfg)")},
+		Edits: overlay.Replace("client.go", "c.router.TopicAdmin().Ensure(ctx, cfg)", "c.CreateTopic(ctx, cfg)")},
 	{Name: "WaitIdle overlooks a running loop body", Rules: "helpers",
 		Edits: overlay.Replace("samsatest/idle.go", "case con.Processing:", "case false:")},
 	{Name: "a loss from offset 0 is not reported", Rules: "progress", Seed: 3,

@@ -46,7 +46,7 @@ func TestSlowestPositionsCoverAllGroupsAndWantedPartitions(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 
-		positions, err := router.SlowestPositions(ctx, func(id partition.ID) (samsa.Offset, bool) { return 100, id.Partition%2 == 0 })
+		positions, err := router.Groups().SlowestPositions(ctx, func(id partition.ID) (samsa.Offset, bool) { return 100, id.Partition%2 == 0 })
 		require.NoError(f, err)
 		want := make(map[partition.ID]group.Position)
 		for n := samsa.PartitionID(0); n < partitions; n += 2 {

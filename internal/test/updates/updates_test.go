@@ -80,7 +80,7 @@ func (s *site) createTopics(prefix string, n int) {
 }
 
 func (s *site) changeACLs(change acl.Change) {
-	require.NoError(s.t, unexported.Router(s.admin).ChangeACLs(s.t.Context(), change))
+	require.NoError(s.t, unexported.Router(s.admin).ACLs().Change(s.t.Context(), change))
 }
 
 // A client counts the bytes of its responses.

@@ -28,7 +28,7 @@ func (r *relay) checkNotAwaited(topic string, cause error) error {
 	if !errors.Is(cause, samsa.ErrUnknownTopic) {
 		return nil
 	}
-	if r.router().AwaitsRestore(topic) || (r.behind || !r.attached()) && len(r.router().RestoreMarks()) > 0 {
+	if r.router().AwaitsRestore(topic) || (r.behind || !r.attached()) && len(r.router().Backups().RestoreMarks()) > 0 {
 		return fmt.Errorf("the cluster has been replaced, and topic %q has not been restored yet", topic)
 	}
 	return nil
@@ -78,13 +78,13 @@ func (r *relay) createReceiptTopicIfNeeded(ctx context.Context, pending []row) (
 	switch {
 	case len(targets) == 0 && len(kept) == 0:
 		return nil
-	case slices.ContainsFunc(targets, r.isRestoring), len(targets) == 0 && len(r.router().RestoreMarks()) > 0:
+	case slices.ContainsFunc(targets, r.isRestoring), len(targets) == 0 && len(r.router().Backups().RestoreMarks()) > 0:
 		return errRestoring // the restore may yet create the receipt topic
 	case len(targets) == 0:
 		targets = []string{"**"} // the outbox may write to any topic
 	}
 	cfg := samsa.TopicConfig{Name: r.receiptTopic(), Compact: true}
-	return r.router().CreateIfAbsent(ctx, r.router().FollowSources(cfg, r.router().ReplicationSources(targets...)))
+	return r.router().TopicAdmin().CreateIfAbsent(ctx, r.router().TopicAdmin().FollowSources(cfg, r.router().TopicAdmin().ReplicationSources(targets...)))
 }
 
 // existingTopics returns the distinct topics of rows that are in the client's cached metadata.
@@ -118,7 +118,7 @@ func (r *relay) checkMinISR(rows []row) {
 		return
 	}
 	receipts, _ := r.router().TopicConfig(r.receiptTopic())
-	m, found := topics.FindMismatch(receipts, r.router().ReplicationSources(slices.Collect(maps.Keys(c.targets))...))
+	m, found := topics.FindMismatch(receipts, r.router().TopicAdmin().ReplicationSources(slices.Collect(maps.Keys(c.targets))...))
 	if found && m != c.reported {
 		c.reported = m
 		r.cfg.Logger.Warn("MinISR of the outbox's receipts differs from the highest of the topics written so far",

@@ -38,7 +38,7 @@ func (g *Guard) storePause(ctx context.Context, report string) error {
 	if _, err := rename.StableCommits(ctx, g.Client, g.Group, requeue); err != nil {
 		return err // a commit would discard the offset of an open transaction
 	}
-	info, err := router.DescribeGroup(ctx, g.Group)
+	info, err := router.Groups().Describe(ctx, g.Group)
 	if len(info.Members) > 0 || (err != nil && !errors.Is(err, samsa.ErrUnknownGroup)) {
 		return err
 	}

@@ -46,7 +46,7 @@ func (g *Guard) survey(ctx context.Context) (s survey, err error) {
 // kind needs a grant of the other. A retired commit then causes a pause.
 func (g *Guard) readSide(ctx context.Context, name string) (side, error) {
 	router := unexported.Router(g.Client)
-	info, err := router.DescribeGroup(ctx, name)
+	info, err := router.Groups().Describe(ctx, name)
 	switch {
 	case errors.Is(err, samsa.ErrUnknownGroup):
 		return side{}, nil

@@ -29,7 +29,7 @@ func Adopt(ctx context.Context, client *samsa.Client, state, input string) error
 	}
 	err = client.AlterTopic(ctx, samsa.TopicConfig{Name: state, Compact: true})
 	if n := len(source.Partitions); err == nil && n > len(t.Partitions) {
-		_ = router.Grow(ctx, state, n) // if it fails, the claim calls Grow, and reports the error
+		_ = router.TopicAdmin().Grow(ctx, state, n) // if it fails, the claim calls Grow, and reports the error
 	}
 	return err
 }
@@ -48,7 +48,7 @@ func awaitsAdoption(ctx context.Context, router *cluster.Router, t partition.Top
 		mustBeUnused = append(mustBeUnused, owner)
 	}
 	for _, t := range mustBeUnused {
-		if unused, err := router.IsUnused(ctx, t); err != nil {
+		if unused, err := router.TopicAdmin().IsUnused(ctx, t); err != nil {
 			return false, err
 		} else if !unused { // another instance may just have adopted the topic, and the caller must see that
 			return false, router.Sync(ctx)

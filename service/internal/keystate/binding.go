@@ -43,7 +43,7 @@ func Bind(ctx context.Context, client *samsa.Client, names Names, inputs ...stri
 	if err := b.router.Sync(ctx); err != nil {
 		return nil, err
 	}
-	b.Indexed = b.router.HasKeyIndex()
+	b.Indexed = b.router.Keys().HasIndex()
 	if b.input, err = b.router.Find(ctx, b.Input); err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func CheckTableFits(ctx context.Context, client *samsa.Client, state string) err
 
 func checkKeyCount(ctx context.Context, client *samsa.Client, state string, maxKeys int64) (err error) {
 	b := &Binding{Names: Names{State: state}, router: unexported.Router(client)}
-	if b.state, err = b.router.Find(ctx, state); err != nil || !b.router.HasKeyIndex() || !b.state.Config.Compact {
+	if b.state, err = b.router.Find(ctx, state); err != nil || !b.router.Keys().HasIndex() || !b.state.Config.Compact {
 		return err
 	}
 	numbers := parallel.Numbers[samsa.PartitionID](len(b.state.Partitions))

@@ -94,7 +94,7 @@ func (b *Binding) checkGroup(ctx context.Context) error {
 	if len(b.marks) == 0 {
 		return nil
 	}
-	info, err := b.router.DescribeGroup(ctx, b.Group)
+	info, err := b.router.Groups().Describe(ctx, b.Group)
 	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) {
 		return err
 	}

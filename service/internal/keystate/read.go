@@ -56,7 +56,7 @@ func (b *Binding) Load(ctx context.Context, producer *samsa.Producer, cache *Cac
 
 // AwaitIndex returns once the leaders of all home partitions have an index by key, or cannot be asked for it.
 func (b *Binding) AwaitIndex(ctx context.Context) {
-	if b.router.WaitUntil(ctx, b.router.HasKeyIndex) != nil {
+	if b.router.WaitUntil(ctx, b.router.Keys().HasIndex) != nil {
 		return
 	}
 	for p := 0; p < b.Partitions; {
@@ -142,7 +142,7 @@ func (b *Binding) resolveMisses(ctx context.Context, s *Store, p samsa.Partition
 }
 
 func (b *Binding) lookUp(ctx context.Context, p samsa.PartitionID, q cluster.KeyQuery) (cluster.KeyResult, error) {
-	result, err := b.router.LookUpKeys(ctx, b.State, partition.ID{Topic: b.state.ID, Partition: p}, q)
+	result, err := b.router.Keys().LookUp(ctx, b.State, partition.ID{Topic: b.state.ID, Partition: p}, q)
 	if errors.Is(err, samsa.ErrOutOfRange) {
 		err = fmt.Errorf("%w: %w", ErrStale, err)
 	}

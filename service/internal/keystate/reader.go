@@ -95,7 +95,7 @@ func (r *Reader) hasCurrentRoute() bool {
 	owner, _ := r.router.View.Topic(r.ownerName)
 	cached := r.route.Load()
 	return cached != nil && cached.partitions > 0 && cached.topics == topicIDs{r.router.View.Cluster(), state.ID, owner.ID} &&
-		r.router.HasKeyIndex() && r.router.View.InTouch()
+		r.router.Keys().HasIndex() && r.router.View.InTouch()
 }
 
 // bind returns a binding for reads. Its Partitions is 0 if no claim applies.
@@ -108,7 +108,7 @@ func (r *Reader) bind(ctx context.Context, mustSync bool) (_ *Binding, err error
 			return nil, fmt.Errorf("the cluster was replaced, and the topic has not been restored: %w", err)
 		}
 	}
-	b := &Binding{Names: Names{State: r.state}, Indexed: r.router.HasKeyIndex(), client: r.client, router: r.router}
+	b := &Binding{Names: Names{State: r.state}, Indexed: r.router.Keys().HasIndex(), client: r.client, router: r.router}
 	clusterID := r.router.View.Cluster()
 	if b.state, err = r.router.Find(ctx, r.state); err != nil {
 		return nil, err

@@ -63,7 +63,7 @@ func FindOrCreate(ctx context.Context, client *samsa.Client, role topics.Role, c
 	router := unexported.Router(client)
 	t, err := router.Find(ctx, cfg.Name)
 	if errors.Is(err, samsa.ErrUnknownTopic) {
-		err = router.EnsureSupporting(ctx, role, cfg, source)
+		err = router.TopicAdmin().EnsureSupporting(ctx, role, cfg, source)
 		if err == nil || errors.Is(err, samsa.ErrTopicExists) {
 			t, err = router.Find(ctx, cfg.Name)
 		}

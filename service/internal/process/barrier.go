@@ -171,7 +171,7 @@ func (b *Barrier) begin(ctx context.Context, inputs []string) (timersEnd samsa.O
 // runningInputs returns the inputs of all members of the input group, whose builds may differ.
 func (b *Barrier) runningInputs(ctx context.Context) (inputs []string, _ error) {
 	group := topics.InputGroup(b.process)
-	info, err := unexported.Router(b.client).DescribeGroup(ctx, group)
+	info, err := unexported.Router(b.client).Groups().Describe(ctx, group)
 	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) {
 		return nil, err
 	}

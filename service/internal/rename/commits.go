@@ -119,5 +119,5 @@ func CommitMoved(ctx context.Context, client *samsa.Client, group string, positi
 	if len(commits) == 0 {
 		return nil
 	}
-	return cluster.WrapError(op, router.CommitFor(ctx, group, commits))
+	return cluster.WrapError(op, router.Groups().CommitFor(ctx, group, commits))
 }

@@ -25,7 +25,7 @@ type Status struct {
 // StatusOf describes a group.
 func StatusOf(ctx context.Context, client *samsa.Client, group string) (s Status, _ error) {
 	router := unexported.Router(client)
-	info, err := router.DescribeGroup(ctx, group)
+	info, err := router.Groups().Describe(ctx, group)
 	if errors.Is(err, samsa.ErrUnknownGroup) {
 		return s, nil
 	} else if err != nil {

@@ -130,7 +130,7 @@ func (d *discarder) checkOnlyReader(ctx context.Context, all []discardedJobs) []
 	for i, jobs := range all {
 		topics[i] = jobs.topic
 	}
-	readers, err := d.router.FindOtherReaders(ctx, d.group, topics)
+	readers, err := d.router.Groups().FindOtherReaders(ctx, d.group, topics)
 	reasons := make([]error, len(all))
 	for i := range reasons {
 		switch {

@@ -42,8 +42,8 @@ func Summarize(ctx context.Context, client *samsa.Client, topic string) (jobtabl
 	if used, err := n.isUsed(ctx, router); !used {
 		return jobtable.Summary{}, err
 	}
-	if _, ok := router.View.Topic(topics.Offsets); ok { // DescribeGroup would create it
-		info, err := router.DescribeGroup(ctx, n.group)
+	if _, ok := router.View.Topic(topics.Offsets); ok { // describing a group would create it
+		info, err := router.Groups().Describe(ctx, n.group)
 		if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) && !errors.Is(err, samsa.ErrDenied) {
 			return jobtable.Summary{}, err
 		}

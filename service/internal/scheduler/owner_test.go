@@ -116,7 +116,7 @@ func TestOwnerDoublesItsTransactionTimeoutUpToALimit(t *testing.T) {
 		withOwner(t, func(t *testing.T, f *ownerFixture) {
 			f.timeouts = timeouts
 			f.runSuccessor(time.Second)
-			listed, err := f.router.Transactions(t.Context(), txn.ListRequest{})
+			listed, err := f.router.Transactions().List(t.Context(), txn.ListRequest{})
 			require.NoError(t, err)
 			var got []time.Duration
 			for _, info := range listed {

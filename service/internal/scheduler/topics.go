@@ -56,7 +56,7 @@ func (n names) ensureTopics(ctx context.Context, router *cluster.Router) error {
 
 func (n names) ensureTopic(ctx context.Context, router *cluster.Router, role topics.Role, name string) error {
 	want := role.Settings(name)
-	err := router.EnsureSupporting(ctx, role, want, n.topic)
+	err := router.TopicAdmin().EnsureSupporting(ctx, role, want, n.topic)
 	if have, exists := router.TopicConfig(name); exists && err == nil {
 		err = checkSettings(have, want.Compact)
 	}

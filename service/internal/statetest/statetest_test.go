@@ -13,8 +13,8 @@ import (
 func TestOnlyTheOldClusterHidesItsIndexUntilItIsFinalized(t *testing.T) {
 	WithAndWithoutIndex(t, func(t *testing.T, dir string) {
 		client := samsatest.SetupConfig(t, samsatest.Config{Dir: dir}).Client()
-		require.Equal(t, dir == "", unexported.Router(client).HasKeyIndex())
+		require.Equal(t, dir == "", unexported.Router(client).Keys().HasIndex())
 		require.NoError(t, client.FinalizeUpgrade(t.Context()))
-		require.True(t, unexported.Router(client).HasKeyIndex())
+		require.True(t, unexported.Router(client).Keys().HasIndex())
 	})
 }

@@ -55,7 +55,7 @@ func (c *groupCache) readersOf(topic partition.Topic) ([]reader, error) {
 }
 
 func (c *groupCache) search() ([]reader, error) {
-	names, err := c.router.AllGroupNames(c.ctx)
+	names, err := c.router.Groups().AllNames(c.ctx)
 	if err != nil {
 		return nil, fmt.Errorf("search for other groups: %w", err)
 	}
@@ -80,7 +80,7 @@ func (c *groupCache) get(name string) (reader, error) {
 }
 
 func (c *groupCache) describe(name string) (reader, error) {
-	info, err := c.router.DescribeReader(c.ctx, name)
+	info, err := c.router.Groups().DescribeReader(c.ctx, name)
 	if errors.Is(err, partition.UnknownGroup) {
 		return reader{name: name}, nil
 	}

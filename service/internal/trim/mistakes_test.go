@@ -37,7 +37,7 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModel$", Seeds: 30, Bug
 	{Name: "T3: a failed search finds no group", Test: "AfterAnError",
 		Edits: replace("groups.go", "return !r.reads(topic) }), err", "return err != nil || !r.reads(topic) }), nil")},
 	{Name: "T3: the listing may omit hidden groups", Test: "MayBeHidden",
-		Edits: replace("groups.go", "AllGroupNames", "GroupNames")},
+		Edits: replace("groups.go", "AllNames", "Names")},
 	{Name: "T4: records are deleted without a delay", Rules: "early",
 		Edits: replace("round.go", "min(previous.bound.offset, offset)", "offset")},
 	{Name: "T4: rounds follow each other too soon", Rules: "early",

@@ -126,12 +126,12 @@ func TestReaderReadsTheTopicsOfItsMembers(t *testing.T) {
 func (f *fixture) commitInOpenTransaction(name string, offset samsa.Offset) {
 	ctx, router := f.t.Context(), unexported.Router(f.admin)
 	f.commit("warm-up", at(10))
-	started, err := router.InitTransactions(ctx, txn.InitRequest{Name: "tx", Owner: partition.UUID{1}, TimeoutMs: 600_000})
+	started, err := router.Transactions().InitTransactions(ctx, txn.InitRequest{Name: "tx", Owner: partition.UUID{1}, TimeoutMs: 600_000})
 	f.must(err)
 	require.Equal(f.t, partition.OK, started.Code)
 	id, err := router.ResolvePartition(ctx, jobs, 0)
 	f.must(err)
-	resp, err := router.CommitInTransaction(ctx, txn.CommitRequest{
+	resp, err := router.Transactions().CommitInTransaction(ctx, txn.CommitRequest{
 		Name: "tx", Producer: started.Producer, Add: true, Group: name, MemberEpoch: offsets.NoMember, Kafka: true,
 		Partitions: []offsets.PartitionCommit{{ID: id, Offset: offset, Epoch: -1}},
 	})
@@ -357,7 +357,7 @@ func TestRoundLeavesOtherKindsOfTopicsAlone(t *testing.T) {
 func TestRoundLeavesATopicAloneDuringItsRestore(t *testing.T) {
 	withFixture(t, Target{Topic: "restored", Groups: []string{"work"}, Shared: true}, func(f *fixture) {
 		config := samsa.TopicConfig{Name: "restored", Partitions: 1}
-		_, err := unexported.Router(f.admin).RestoreTopic(f.t.Context(), partition.RestoreTopicRequest{Config: config, Mark: "m"})
+		_, err := unexported.Router(f.admin).Backups().RestoreTopic(f.t.Context(), partition.RestoreTopicRequest{Config: config, Mark: "m"})
 		f.must(err)
 		f.step()
 		require.ErrorIs(f.t, f.trimmer.outcomes[samsa.TopicPartition{Topic: "restored", Partition: -1}].err, errRestoring)

@@ -19,7 +19,7 @@ func TestOverviewListsBackups(t *testing.T) {
 			{Archive: "local", Complete: true, Point: 1234, MaxAge: time.Minute},
 			{Archive: "remote", MaxAge: time.Minute, Error: "<denied>"},
 		} {
-			require.NoError(t, unexported.Router(s.client).ReportBackup(t.Context(), r))
+			require.NoError(t, unexported.Router(s.client).Backups().Report(t.Context(), r))
 		}
 		time.Sleep(5 * time.Second)
 		require.Contains(t, visibleText(section(s.get(200), "backups")), "local up to date 5s 1,234 remote last attempt failed - - <denied>")

@@ -74,7 +74,7 @@ func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 		l.Rows = append(l.Rows, row)
 	}
 	if slices.ContainsFunc(l.Rows, func(r deadLetterRow) bool { return deadletter.IsOfShareGroup(string(r.Reason)) }) {
-		if info, _ := unexported.Router(p.Client).DescribeGroup(ctx, group); info.Share { // otherwise SendBack decides
+		if info, _ := unexported.Router(p.Client).Groups().Describe(ctx, group); info.Share { // otherwise SendBack decides
 			l.OfShareGroup, tabs = true, ""
 		}
 	}

@@ -137,7 +137,7 @@ func TestFlowOmitsOutputsThatACLsHide(t *testing.T) {
 		require.Contains(t, flowNodes(admin.get(200, "flow", "")), "layoffs")
 		require.Equal(t, []string{"public", "report"}, flowNodes(as("ann").get(200, "flow", "")))
 
-		info, err := unexported.Router(admin.client).DescribeGroup(t.Context(), "report")
+		info, err := unexported.Router(admin.client).Groups().Describe(t.Context(), "report")
 		require.NoError(t, err)
 		require.NotContains(t, info.Members[0].Diagnostics, "layoffs", "anyone who may describe the group receives this")
 	})

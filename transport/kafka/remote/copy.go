@@ -141,7 +141,7 @@ func (m *migration) plan(ctx context.Context) ([]*topicCopy, error) {
 			return nil, m.inTopic(name, err)
 		}
 		if t.mustCreate {
-			t.target.Config = topics.WithReplicationOf(t.target.Config, m.to.ReplicationSources(m.sourcesOf(name, groups)...))
+			t.target.Config = topics.WithReplicationOf(t.target.Config, m.to.TopicAdmin().ReplicationSources(m.sourcesOf(name, groups)...))
 		}
 		copies = append(copies, t)
 		for _, g := range t.groups {

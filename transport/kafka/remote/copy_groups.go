@@ -36,13 +36,13 @@ func (g *groupCopy) equal(other *groupCopy) bool {
 // describeGroups describes all groups of the source cluster. Afterwards, the router's view has all
 // topics that they refer to.
 func describeGroups(ctx context.Context, r *cluster.Router) ([]group.Info, error) {
-	names, err := r.GroupNames(ctx)
+	names, err := r.Groups().Names(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("source cluster: %w", err)
 	}
 	var all []group.Info
 	for _, name := range names {
-		switch info, err := r.DescribeGroup(ctx, name); {
+		switch info, err := r.Groups().Describe(ctx, name); {
 		case err == nil:
 			all = append(all, info)
 		case !errors.Is(err, partition.UnknownGroup):
@@ -212,7 +212,7 @@ func (g *groupCopy) check(ctx context.Context, t *topicCopy) error {
 // checkTargetGroup returns an error if the group is running in the target cluster, or has offsets
 // there that Copy must not replace.
 func (g *groupCopy) checkTargetGroup(ctx context.Context, t *topicCopy) error {
-	info, err := t.to.DescribeGroup(ctx, g.name)
+	info, err := t.to.Groups().Describe(ctx, g.name)
 	switch {
 	case errors.Is(err, partition.UnknownGroup):
 		return nil
@@ -272,7 +272,7 @@ func (g *groupCopy) commit(ctx context.Context, t *topicCopy) error {
 			return err
 		}
 	}
-	return t.to.CommitFor(ctx, g.name, commits)
+	return t.to.Groups().CommitFor(ctx, g.name, commits)
 }
 
 // checkStoredOffset validates an external offset for the target, which cannot be overwritten. One

@@ -67,7 +67,7 @@ func (m *migration) planTopic(ctx context.Context, name string, groups []group.I
 
 // findTopics looks up the topic in both clusters. If it holds dead letters or jobs, the target may lack it.
 func (t *topicCopy) findTopics(ctx context.Context, mayCreate bool) (err error) {
-	if t.source, err = t.from.FindUserTopic(ctx, "source cluster", t.name); err != nil {
+	if t.source, err = t.from.TopicAdmin().FindUserTopic(ctx, "source cluster", t.name); err != nil {
 		return err
 	}
 	t.target, err = t.to.Find(ctx, t.name)
@@ -96,7 +96,7 @@ func (t *topicCopy) copyRecords(ctx context.Context, to *samsa.Client) (err erro
 		return err
 	}
 	if t.mustCreate {
-		if err := t.to.CreateUserTopic(ctx, t.target.Config); err != nil {
+		if err := t.to.TopicAdmin().CreateUserTopic(ctx, t.target.Config); err != nil {
 			return err
 		}
 		if t.target, err = t.to.Find(ctx, t.name); err != nil {

@@ -122,12 +122,12 @@ func (w *waitTopicCopy) prepareTarget(ctx context.Context, to *samsa.Client) (er
 	case !w.targetExists():
 		cfg := handlerTopicConfig(w.source.Config)
 		cfg.Partitions, cfg.Compact, cfg.Retention, cfg.RetentionBytes = want, true, 0, 0
-		cfg = w.topic.to.FollowSources(cfg, w.topic.to.ReplicationSources(w.topic.name))
+		cfg = w.topic.to.TopicAdmin().FollowSources(cfg, w.topic.to.TopicAdmin().ReplicationSources(w.topic.name))
 		if w.topic.mustCreate {
 			cfg.Replicas, cfg.MinISR = w.topic.target.Config.Replicas, w.topic.target.Config.MinISR
 			cfg.KeyHash = w.topic.target.Config.KeyHash
 		}
-		err = w.topic.to.CreateUserTopic(ctx, cfg)
+		err = w.topic.to.TopicAdmin().CreateUserTopic(ctx, cfg)
 	case len(w.target.Partitions) < want:
 		err = to.AddPartitions(ctx, w.name, want)
 	}

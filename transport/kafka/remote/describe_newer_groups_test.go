@@ -105,13 +105,13 @@ func TestSharePartitionWithoutOffsetIsUnstartedUnlessItHasAnError(t *testing.T) 
 			})
 		}
 		respond(0)
-		info, err := router.DescribeGroup(ctx, "workers")
+		info, err := router.Groups().Describe(ctx, "workers")
 		require.NoError(t, err)
 		require.Empty(t, info.Commits)
 		require.Equal(t, partitionIDs(topic.ID, []int32{0}), info.Unstarted)
 
 		respond(kerr.TopicAuthorizationFailed.Code)
-		_, err = router.DescribeReader(ctx, "workers")
+		_, err = router.Groups().DescribeReader(ctx, "workers")
 		require.ErrorIs(t, err, samsa.ErrDenied)
 	})
 }
@@ -147,9 +147,9 @@ func TestGroupIsUnknownIfShareGroupsAreDisabled(t *testing.T) {
 func TestGroupWithTooLongANameMayBeAReader(t *testing.T) {
 	inVirtualTime(t, 1, func(ctx context.Context, t *testing.T, v *virtualKafka) {
 		router := unexported.Router(v.dial())
-		_, err := router.DescribeReader(ctx, strings.Repeat("g", 249))
+		_, err := router.Groups().DescribeReader(ctx, strings.Repeat("g", 249))
 		require.ErrorIs(t, err, samsa.ErrUnknownGroup)
-		_, err = router.DescribeReader(ctx, strings.Repeat("g", 250))
+		_, err = router.Groups().DescribeReader(ctx, strings.Repeat("g", 250))
 		require.ErrorIs(t, err, samsa.ErrUnsupported)
 	})
 }

@@ -95,7 +95,7 @@ func (l *clusterConn) forwardHeartbeat(ctx context.Context, r group.HeartbeatReq
 		}
 	}
 	result := m.handleHeartbeatResponse(r, resp)
-	evicting := r.Epoch == group.Leave && r.Sequence == math.MaxInt64 // see Router.Evict
+	evicting := r.Epoch == group.Leave && r.Sequence == math.MaxInt64 // see GroupClient.Evict
 	if evicting && (result.Code == partition.UnknownGroup || result.Code == partition.UnknownMember) {
 		return l.evictClassicMember(ctx, r)
 	}

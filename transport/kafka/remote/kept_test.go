@@ -53,7 +53,7 @@ func TestKeptTopicsOnKafka(t *testing.T) {
 	}
 	// Unlike kfake, Kafka now lists the group that it denies by name.
 	k.await("the denial of a listed group", func() bool {
-		_, err := unexported.Router(k.user).FindOtherReaders(ctx, "work", []string{"jobs-audited"})
+		_, err := unexported.Router(k.user).Groups().FindOtherReaders(ctx, "work", []string{"jobs-audited"})
 		return strings.Contains(fmt.Sprint(err), `group "audit": not allowed by the ACLs: the Kafka user lacks the permission Describe on the group`)
 	})
 	k.awaitDeletion()
@@ -192,7 +192,7 @@ func (k *keptTest) awaitDeletion() {
 		require.ErrorIs(k, err, samsa.ErrDenied, "Kafka hides the members of %s", name)
 	}
 	topics := slices.Sorted(maps.Keys(k.wantStarts))
-	readers, err := unexported.Router(k.user).FindOtherReaders(k.ctx, "work", topics)
+	readers, err := unexported.Router(k.user).Groups().FindOtherReaders(k.ctx, "work", topics)
 	require.NoError(k, err)
 	for i, topic := range topics {
 		require.Equal(k, topic != "jobs-alone", readers[i].Found, topic)

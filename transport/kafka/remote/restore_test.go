@@ -20,14 +20,14 @@ func TestRestoreIntoKafkaIsUnsupported(t *testing.T) {
 		id, err := router.ResolvePartition(ctx, "a", 0)
 		require.NoError(t, err)
 		for _, err := range []error{
-			errorOf(router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "b"}, Mark: "m"})),
-			errorOf(router.Load(ctx, partition.LoadRequest{ID: id, End: 9}, nil)),
-			router.RestoreGroup(ctx, "g", "m", 0, []offsets.PartitionCommit{{ID: id}}),
-			router.FinishRestore(ctx, "m"),
+			errorOf(router.Backups().RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "b"}, Mark: "m"})),
+			errorOf(router.Backups().Load(ctx, partition.LoadRequest{ID: id, End: 9}, nil)),
+			router.Backups().RestoreGroup(ctx, "g", "m", 0, []offsets.PartitionCommit{{ID: id}}),
+			router.Backups().FinishRestore(ctx, "m"),
 		} {
 			require.ErrorIs(t, err, samsa.ErrUnsupported)
 		}
-		ids, err := router.ClusterIDs(ctx)
+		ids, err := router.Backups().ClusterIDs(ctx)
 		require.NoError(t, err)
 		require.Equal(t, []partition.UUID{router.View.Cluster()}, ids)
 		require.NotZero(t, ids[0])

@@ -445,7 +445,7 @@ func (x *transactionTest) testStaleMember() {
 	require.ErrorIs(x, x.write(t, "evicted"), samsa.ErrAborted)
 	x.requireValues()
 
-	resp, err := unexported.Router(client).CommitInTransaction(x.ctx, txn.CommitRequest{Name: x.name, Group: "empty", MemberEpoch: offsets.NoMember})
+	resp, err := unexported.Router(client).Transactions().CommitInTransaction(x.ctx, txn.CommitRequest{Name: x.name, Group: "empty", MemberEpoch: offsets.NoMember})
 	require.NoError(x, err)
 	require.Equal(x, partition.UnknownMember, resp.Code)
 }

@@ -157,14 +157,14 @@ func (w *workload) writeOffsets() {
 	topic, _ := router.View.Topic("orders")
 	w.keepWriting(func(value int) error {
 		id := partition.ID{Topic: topic.ID, Partition: samsa.PartitionID(value)}
-		return router.CommitFor(w.ctx, idleGroup, []offsets.PartitionCommit{{ID: id, Offset: 1}})
+		return router.Groups().CommitFor(w.ctx, idleGroup, []offsets.PartitionCommit{{ID: id, Offset: 1}})
 	}, registerDescribe, registerFetch)
 }
 
 func (w *workload) readOffsets(client *samsa.Client) {
 	router := unexported.Router(client)
 	w.keepReading(registerDescribe, func(ctx context.Context) (int, error) {
-		info, err := router.DescribeGroup(ctx, idleGroup)
+		info, err := router.Groups().Describe(ctx, idleGroup)
 		return len(info.Commits), err
 	})
 	w.keepReading(registerFetch, func(ctx context.Context) (int, error) {

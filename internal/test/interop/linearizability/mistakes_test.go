@@ -108,9 +108,9 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestLatestReadsAreLineariza
 	keyMistake("E6: the append does not check the claim", 1,
 		replace(trackingFile, "t.End(c.key) > c.from", "false")),
 	keyMistake("E6: the tracker ignores plain sends", 1,
-		replace(trackingFile, "code := r.Copy.Produce(", "if o.keyClaim == nil && !o.Batch.Transactional() { o.keys = nil }; @")),
+		replace(trackingFile, "code := r.Replica.Produce(", "if o.keyClaim == nil && !o.Batch.Transactional() { o.keys = nil }; @")),
 	keyMistake("E6: the tracker ignores transactions", 1,
-		replace(trackingFile, "code := r.Copy.Produce(", "if o.Batch.Transactional() { o.keys = nil }; @")),
+		replace(trackingFile, "code := r.Replica.Produce(", "if o.Batch.Transactional() { o.keys = nil }; @")),
 	keyMistake("E6: the tracker ignores the records that a leader inherits", 1,
 		replace(trackingFile, "next.Skip(role.Begin)", "next.Add(nil, role.Begin)")),
 }}

@@ -53,7 +53,7 @@ func (w *world) checkLookup(client *samsa.Client, topic string, l logState) erro
 	for _, key := range slices.Compact(keys) {
 		q.Keys = append(q.Keys, []byte(key))
 	}
-	result, err := r.LookUpKeys(ctx, topic, id, q)
+	result, err := r.Keys().LookUp(ctx, topic, id, q)
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func restoreUntil(p *process, limit int32, store func(*process) backup.Store, re
 	defer client.Close()
 	begun.Store(true)
 	if _, err = restore(ctx, client, store(p)); err == nil && !p.crashed.Load() {
-		if marks := unexported.Router(client).RestoreMarks(); len(marks) > 0 || !slices.Contains(unexported.KnownTopics(client), transfersTopic) {
+		if marks := unexported.Router(client).Backups().RestoreMarks(); len(marks) > 0 || !slices.Contains(unexported.KnownTopics(client), transfersTopic) {
 			err = fmt.Errorf("it has succeeded with the topics %v, of which %d are not released", unexported.KnownTopics(client), len(marks))
 		}
 	}

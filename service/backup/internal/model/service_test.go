@@ -60,7 +60,7 @@ func (w *world) connect(s *site) {
 		<-w.ctx.Done()
 		_ = client.Close() // in case the life has failed
 	})
-	ids, err := unexported.Router(client).ClusterIDs(w.ctx)
+	ids, err := unexported.Router(client).Backups().ClusterIDs(w.ctx)
 	w.must(err)
 	w.service = &service{site: s, cluster: ids[0], client: client, producer: w.newProducer(client), stopHandler: func() {}}
 }
