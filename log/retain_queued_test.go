@@ -68,7 +68,7 @@ func TestBrokersLogQueuesItsDeletedSegments(t *testing.T) {
 	require.Equal(t, []string{"c"}, readValues(t, l, l.Start()))
 
 	_, queue = openQueueingLog(t, disk)
-	require.Nil(t, queue.Idle())
+	require.False(t, queue.HasReady())
 }
 
 func TestQueuedDeletionRemovesProducerSnapshotsAtOnce(t *testing.T) {
@@ -92,12 +92,12 @@ func TestAppendRemovesQueuedSegmentsUntilItFits(t *testing.T) {
 	l, queue := openQueueingLog(t, disk)
 
 	appendValues(t, l, 0, value)
-	require.NotNil(t, queue.Idle())
+	require.True(t, queue.HasReady())
 	appendValues(t, l, 0, value)
 	appendValues(t, l, 0, value)
 	_, err := l.Append(0, batchOf(value))
 	require.ErrorIs(t, err, log.ErrFull)
-	require.Nil(t, queue.Idle())
+	require.False(t, queue.HasReady())
 }
 
 func TestResetFailsWhileAQueuedSegmentCannotBeRemoved(t *testing.T) {

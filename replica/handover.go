@@ -2,17 +2,19 @@ package replica
 
 import "slices"
 
-// PrepareHandover reports whether any successor would let consumers read the records that this leader
-// has accepted. A successor with fewer than MinISR in-sync replicas cannot advance the high watermark,
-// so it must have learned it as a follower.
-//
-// The caller repeats the call until it returns true. Records that are appended after the first call
-// are not awaited. From then on, the leader rejects all writes if its successor would be below MinISR,
-// because one uncommitted record would keep that successor from reporting its end to clients.
-func (l *Leader) PrepareHandover() (ready bool) {
+// BeginHandover prepares the leader for the shutdown of its broker. From then on, it rejects all writes if its
+// successor would be below MinISR, because one uncommitted record would keep that successor from reporting its
+// end to clients. Further calls have no effect.
+func (l *Leader) BeginHandover() {
 	if l.handoverEnd == nil {
 		l.handoverEnd = new(l.logEnd)
 	}
+}
+
+// ReadyForHandover reports whether any successor would let consumers read the records that this leader has
+// accepted before [Leader.BeginHandover], which must have been called. A successor with fewer than MinISR in-sync
+// replicas cannot advance the high watermark, so it must have learned it as a follower.
+func (l *Leader) ReadyForHandover() bool {
 	if l.exceedsMinISR() {
 		return true
 	}

@@ -24,7 +24,7 @@ func newHandoverLeader(isr brokerIDs, minISR int) *Leader {
 	})
 }
 
-func TestPrepareHandoverWaitsForFollowersThatNeedHighWatermark(t *testing.T) {
+func TestHandoverWaitsForFollowersThatNeedHighWatermark(t *testing.T) {
 	for name, tt := range map[string]struct {
 		isr    brokerIDs
 		minISR int
@@ -42,28 +42,32 @@ func TestPrepareHandoverWaitsForFollowersThatNeedHighWatermark(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newHandoverLeader(tt.isr, tt.minISR)
 			runLeader(t, l, fetchWithHighWatermark(2, 1, 10, tt.known[0]), fetchWithHighWatermark(3, 1, 10, tt.known[1]))
-			require.Equal(t, tt.ready, l.PrepareHandover())
+			l.BeginHandover()
+			require.Equal(t, tt.ready, l.ReadyForHandover())
 		})
 	}
 }
 
-func TestPrepareHandoverAwaitsOnlyRecordsBeforeFirstCall(t *testing.T) {
+func TestHandoverAwaitsOnlyRecordsBeforeFirstCall(t *testing.T) {
 	l := newHandoverLeader(brokerIDs{1, 2}, 2)
 	runLeader(t, l, fetchWithHighWatermark(2, 1, 8, 8))
-	require.False(t, l.PrepareHandover(), "two records may still be acknowledged")
+	l.BeginHandover()
+	require.False(t, l.ReadyForHandover(), "two records may still be acknowledged")
 	runLeader(t, l, appendAndFlush(12), fetchWithHighWatermark(2, 2, 10, 10))
-	require.True(t, l.PrepareHandover())
+	l.BeginHandover()
+	require.True(t, l.ReadyForHandover())
 }
 
-func TestPrepareHandoverForgetsHighWatermarkOfRestartedFollower(t *testing.T) {
+func TestHandoverForgetsHighWatermarkOfRestartedFollower(t *testing.T) {
 	l := newHandoverLeader(brokerIDs{1, 2}, 2)
 	runLeader(t, l, fetchWithHighWatermark(2, 1, 10, 10))
-	require.True(t, l.PrepareHandover())
+	l.BeginHandover()
+	require.True(t, l.ReadyForHandover())
 	runLeader(t, l, metadataChange(leaderState(12, brokerIDs{1, 2}, nil), Peer{ID: 2, Epoch: 8, Active: true}))
-	require.False(t, l.PrepareHandover())
+	require.False(t, l.ReadyForHandover())
 }
 
-func TestPrepareHandoverRejectsWritesOnlyIfSuccessorIsBelowMinISR(t *testing.T) {
+func TestHandoverRejectsWritesOnlyIfSuccessorIsBelowMinISR(t *testing.T) {
 	for name, tt := range map[string]struct {
 		isr               brokerIDs
 		minISR            int
@@ -77,7 +81,7 @@ func TestPrepareHandoverRejectsWritesOnlyIfSuccessorIsBelowMinISR(t *testing.T) 
 		t.Run(name, func(t *testing.T) {
 			l := newHandoverLeader(tt.isr, tt.minISR)
 			require.Equal(t, partition.OK, l.CanAppend(partition.AcksAll))
-			l.PrepareHandover()
+			l.BeginHandover()
 			require.Equal(t, tt.want, l.CanAppend(partition.AcksAll))
 			require.Equal(t, tt.wantForWeakerAcks, l.CanAppend(partition.AcksLeader))
 			require.Equal(t, tt.wantForWeakerAcks, l.CanAppend(partition.AcksNone))

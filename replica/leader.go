@@ -54,7 +54,7 @@ type Leader struct {
 
 	recordsDeletedBelow log.Offset // records below it are deleted; may be inside the batch at start
 
-	handoverEnd *log.Offset // the log end at the first call of PrepareHandover; nil before
+	handoverEnd *log.Offset // the log end at the first call of BeginHandover; nil before
 
 	reusedFetchResult FetchVerdict // storage for Output.Fetch, reused for each fetch
 }

@@ -79,7 +79,7 @@ func (a *App) startTrimming(ctx context.Context, d declaration) error {
 	if !d.isKept() {
 		return nil
 	}
-	target := trim.Target{Topic: d.name, Groups: slices.Clone(d.handledBy), Shared: true}
+	target := trim.Target{Topic: d.name, Groups: slices.Clone(d.handledBy), Public: true}
 	var running sync.WaitGroup
 	trimmer, err := resource(ctx, a, trimmerKey{}, func(ctx context.Context) (*trim.Trimmer, error) {
 		trimmer := trim.New(a.client, a.warnOfKeptRecords, target)

@@ -29,7 +29,8 @@ type Frame struct {
 	Kind Kind
 	// Head is the encoded message.
 	Head []byte
-	// Data is the bulk payload that accompanies the message, such as record batches.
+	// Data is the bulk payload that accompanies the message, such as record batches. A transport
+	// must deliver the same elements, including the empty ones, and may not join or split them.
 	Data [][]byte
 
 	// Bulk hints that this frame or its response may be large, so that the transport can keep it

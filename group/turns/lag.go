@@ -3,9 +3,9 @@ package turns
 import "math/bits"
 
 const (
-	// A partition is light if its lag is below a quarter of the average, or below half of it and at most
-	// smallLag. With a half for all, a reader that works on its partitions in parallel would spend too
-	// long on a few medium backlogs, which it could have served beside the large ones.
+	// A partition is light, and gets extra turns, if its lag is below a quarter of the average. Up to smallLag
+	// records, half of the average is enough. Larger lags need the stricter limit, because extra turns for a few
+	// medium backlogs would leave the other workers of a parallel reader without records.
 	smallLag = 256
 
 	maxLag = 1 << maxLagBits // keeps the arithmetic from overflowing

@@ -108,7 +108,8 @@ func (m *model) takeTurn() {
 		m.extraLead = max(m.extraLead-records, 0)
 		m.checkRegularTurn(p, records, lightWaits)
 	}
-	m.queue.End(t, records)
+	m.queue.Charge(t, records)
+	m.queue.EndTurn(t)
 	p.records -= int64(records)
 	p.lag.Observe(p.records)
 	if p.records == 0 {

@@ -81,8 +81,8 @@ func (q *Queue[T]) Next() Turn[T] {
 	return Turn[T]{q.first, false}
 }
 
-// Charge records that a turn has used the reader for so many records. A regular turn buys as many for the
-// extra turns that follow it, and unused ones expire.
+// Charge accounts for the records that a turn has delivered, and does not end it. A regular turn earns a
+// credit of as many records for the extra turns that follow it. Unused credit expires.
 func (q *Queue[T]) Charge(t Turn[T], records int) {
 	if !t.IsExtra {
 		q.credit = min(q.credit, 0) + records
@@ -97,17 +97,9 @@ func (q *Queue[T]) Charge(t Turn[T], records int) {
 	}
 }
 
-// End is like Charge, but also ends a regular turn, so that its entry waits for all the others.
-func (q *Queue[T]) End(t Turn[T], records int) {
-	q.Charge(t, records)
-	if !t.IsExtra && t.Entry == q.first {
-		q.Rotate()
-	}
-}
-
-// Rotate moves the first entry to the end, if there is one.
-func (q *Queue[T]) Rotate() {
-	if q.first != nil {
+// EndTurn moves the entry of a regular turn behind all the others. After an extra turn, it keeps its position.
+func (q *Queue[T]) EndTurn(t Turn[T]) {
+	if !t.IsExtra && q.first != nil && t.Entry == q.first {
 		q.first = q.first.next
 	}
 }

@@ -24,7 +24,8 @@ func serve(q *Queue[int], costs ...int) (order []int) {
 	for _, cost := range costs {
 		t := q.Next()
 		order = append(order, t.Value)
-		q.End(t, cost)
+		q.Charge(t, cost)
+		q.EndTurn(t)
 	}
 	return order
 }
@@ -86,7 +87,9 @@ func BenchmarkQueue(b *testing.B) {
 			}
 			q, entries := queueOf(lags...)
 			for b.Loop() {
-				q.End(q.Next(), 16)
+				turn := q.Next()
+				q.Charge(turn, 16)
+				q.EndTurn(turn)
 				e := entries[rand.IntN(partitions)]
 				e.Leave()
 				e.Lag.Observe(0)

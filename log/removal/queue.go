@@ -39,6 +39,12 @@ type Queue struct {
 	idle   chan struct{} // closed when files and dirs become empty; nil while they are
 }
 
+var alreadyIdle = func() <-chan struct{} {
+	closed := make(chan struct{})
+	close(closed)
+	return closed
+}()
+
 // NewQueue returns an empty queue. It calls onError, which must not use the queue, when a task fails.
 func NewQueue(onError func(dir string, err error)) *Queue {
 	return &Queue{onError: onError, changed: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
@@ -81,17 +87,29 @@ func (q *Queue) listOf(t *Task) *[]*Task {
 }
 
 // Changed returns the channel that notifies the worker when a task is added, or fails.
-func (q *Queue) Changed() <-chan struct{} { return q.changed }
-
-// Idle returns a channel that is closed once no task is ready to run, or nil if none is ready now.
-func (q *Queue) Idle() <-chan struct{} {
+func (q *Queue) Changed() <-chan struct{} {
 	if q == nil {
 		return nil
 	}
+	return q.changed
+}
+
+// Idle returns a channel that is closed once no task is ready to run, which may be now. Until then, it returns
+// the same channel.
+func (q *Queue) Idle() <-chan struct{} {
+	if q == nil {
+		return alreadyIdle
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if q.idle == nil {
+		return alreadyIdle
+	}
 	return q.idle
 }
+
+// HasReady reports whether a task is ready to run.
+func (q *Queue) HasReady() bool { return q.Idle() != alreadyIdle }
 
 // IsEmpty reports whether all tasks are complete.
 func (q *Queue) IsEmpty() bool { return len(q.tasks(func(*Task) bool { return true })) == 0 }
@@ -135,7 +153,7 @@ func (q *Queue) tasks(selected func(*Task) bool) (found []*Task) {
 // and the last call sees the effect of all removals that were in progress. needed must not use the queue.
 func (q *Queue) RemoveWhile(needed func() bool) {
 	for {
-		wasBusy := q.Idle() != nil
+		wasBusy := q.HasReady()
 		if !needed() || !wasBusy {
 			return
 		}
@@ -235,6 +253,9 @@ func (q *Queue) drop(t *Task) {
 
 // HasFailed reports whether a task waits for [Queue.Retry].
 func (q *Queue) HasFailed() bool {
+	if q == nil {
+		return false
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.failed) > 0
@@ -242,6 +263,9 @@ func (q *Queue) HasFailed() bool {
 
 // Retry makes the tasks that have failed ready again.
 func (q *Queue) Retry() {
+	if q == nil {
+		return
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, t := range q.failed {

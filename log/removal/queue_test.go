@@ -49,7 +49,7 @@ func TestQueueRotatesAmongLogsBeforeItRemovesDirectories(t *testing.T) {
 func TestQueueReportsItsWork(t *testing.T) {
 	disk := newDisk(t, "a/1", "x/marker")
 	q := newQueue(t)
-	require.Nil(t, q.Idle())
+	require.False(t, q.HasReady())
 	q.Add(filesTask(disk, "a", "1"))
 	require.Len(t, q.Changed(), 1)
 	require.False(t, q.HasReadyDirs())
@@ -63,7 +63,7 @@ func TestQueueReportsItsWork(t *testing.T) {
 	require.False(t, chans.IsClosed(idle))
 	q.RemoveWhile(always)
 	require.True(t, chans.IsClosed(idle))
-	require.Nil(t, q.Idle())
+	require.False(t, q.HasReady())
 	require.Empty(t, q.Dirs())
 }
 
@@ -159,7 +159,7 @@ func TestFailedTaskWaitsForRetryAndKeepsItsNames(t *testing.T) {
 	require.ElementsMatch(t, []string{"a", "c", "x"}, failed)
 	require.Len(t, q.Changed(), 1)
 	require.True(t, q.HasFailed())
-	require.Nil(t, q.Idle())
+	require.False(t, q.HasReady())
 	require.Equal(t, []string{"x"}, q.Dirs())
 	require.ErrorIs(t, q.Finish("a"), syscall.EPERM)
 	requireEntries(t, disk, "b")
@@ -198,4 +198,19 @@ func TestFinishOfAFailedTaskLeavesNothingToRetry(t *testing.T) {
 	require.NoError(t, q.Finish("a"))
 	require.True(t, q.IsEmpty())
 	require.False(t, q.HasFailed())
+}
+
+func TestEmptyAndNilQueuesAreIdle(t *testing.T) {
+	for _, q := range []*removal.Queue{removal.NewQueue(nil), nil} {
+		q.Retry()
+		require.False(t, q.HasFailed())
+		require.False(t, q.HasReady())
+		select {
+		case <-q.Changed():
+			t.Fatal("no task was added")
+		case <-q.Idle():
+		default:
+			t.Fatal("Idle blocks")
+		}
+	}
 }

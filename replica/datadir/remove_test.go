@@ -220,7 +220,7 @@ func TestDiscardQuarantinesNoDeletedSegmentAndKeepsTheNewOnes(t *testing.T) {
 	f, err := makeReplica(d, 3)
 	require.NoError(t, err)
 	require.NoError(t, f.Log.DeleteBefore(f.Log.ActiveSegmentBase()))
-	require.NotNil(t, queue.Idle())
+	require.True(t, queue.HasReady())
 
 	damage := errors.New("damaged")
 	d.Vacate(f.Label, f.Path, f.Log, damage)

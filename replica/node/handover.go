@@ -66,7 +66,7 @@ func (m *brokerMembership) requestShutdown(ctx context.Context) {
 	m.updateStatus(func() bool { m.status.Stop(); return true })
 }
 
-// prepareSuccessors waits until [replica.Leader.PrepareHandover] succeeds for all partitions that this
+// prepareSuccessors waits until [replica.Leader.ReadyForHandover] holds for all partitions that this
 // broker leads. A follower may have crashed, so it waits at most for FetchWait, and for a tenth of the
 // time until ctx's deadline.
 func (m *brokerMembership) prepareSuccessors(ctx context.Context) {
@@ -92,13 +92,18 @@ func (m *brokerMembership) prepareSuccessors(ctx context.Context) {
 	}
 }
 
-// prepareHandover reports whether the replica is ready for the handover. It returns false if ctx ends first.
+// prepareHandover begins the handover, and reports whether the replica is ready. It returns false if ctx ends first.
 func (r *Replica) prepareHandover(ctx context.Context) bool {
 	if !r.Role().Leads {
 		return true
 	}
 	ready := make(chan bool, 1)
-	r.submitOp(nonBlockingOp(func() { ready <- r.Leader == nil || r.Leader.PrepareHandover() }))
+	r.submitOp(nonBlockingOp(func() {
+		if r.Leader != nil {
+			r.Leader.BeginHandover()
+		}
+		ready <- r.Leader == nil || r.Leader.ReadyForHandover()
+	}))
 	select {
 	case ok := <-ready:
 		return ok

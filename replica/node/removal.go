@@ -60,7 +60,7 @@ func (c *sharedNodeState) runRemovalLoop() {
 // nobody waits again until the queue has been empty.
 func (c *sharedNodeState) awaitQuickRemovals() {
 	idle := c.removals.Idle()
-	if idle == nil || c.slowRemovals.Load() == idle {
+	if !c.removals.HasReady() || c.slowRemovals.Load() == idle {
 		return
 	}
 	select {

@@ -177,7 +177,7 @@ func (a *assignment) rewindPartition(s *partitionState, rec *samsa.Record) (next
 func (a *assignment) onRevoking(tps []consume.TopicPartition) (wait func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	revoking := a.beginHandover(consume.ConvertPartitions[samsa.TopicPartition](tps))
+	revoking := a.beginRevocation(consume.ConvertPartitions[samsa.TopicPartition](tps))
 	return func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -185,9 +185,9 @@ func (a *assignment) onRevoking(tps []consume.TopicPartition) (wait func()) {
 	}
 }
 
-// beginHandover starts no more attempts in the partitions, and returns those that are not gone. The caller
+// beginRevocation starts no more attempts in the partitions, and returns those that are not gone. The caller
 // must hold the monitor.
-func (a *assignment) beginHandover(tps []samsa.TopicPartition) (revoking []*partitionState) {
+func (a *assignment) beginRevocation(tps []samsa.TopicPartition) (revoking []*partitionState) {
 	for _, tp := range tps {
 		if s := a.partitions[tp]; s != nil {
 			a.setOwnership(s, handingOver)
@@ -203,7 +203,7 @@ func (a *assignment) beginHandover(tps []samsa.TopicPartition) (revoking []*part
 // handlers, but not if the client is closed before Run has returned.
 func (a *assignment) onRevoked(tps []samsa.TopicPartition) {
 	a.mu.Lock()
-	revoking := a.beginHandover(tps)
+	revoking := a.beginRevocation(tps)
 	if len(revoking) == 0 {
 		a.mu.Unlock()
 		return

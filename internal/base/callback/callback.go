@@ -1,5 +1,10 @@
-// Package callback turns a panic in the application's code into an error. The application cannot
-// recover a panic on one of Samsa's goroutines, so it would end the process, and any broker in it.
+// Package callback supports calls of the application's code.
+//
+// [Call], [Run] and [Recover] turn a panic into an error, and a [Reporter] logs it where there is no caller. The
+// application cannot recover a panic on one of Samsa's goroutines, so it would end the process, and any broker in it.
+//
+// [WithLogger] and [WithCommits] pass values in the context of such a call. They serve Samsa's own implementations
+// of an interface for applications, such as ExternalOffsets, whose signatures cannot change.
 package callback
 
 import (

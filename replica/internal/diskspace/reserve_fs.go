@@ -19,7 +19,7 @@ func (r *Reserve) RemovalQueue() *removal.Queue { return r.Removals }
 
 // retryAfterRemovals handles the result of a call. While the disk is full, it removes queued files and repeats it.
 func (r *Reserve) retryAfterRemovals(err error, call func() error) error {
-	if !vfs.DiskFull(err) || r.Removals.Idle() == nil {
+	if !vfs.DiskFull(err) || !r.Removals.HasReady() {
 		return err
 	}
 	r.Removals.RemoveWhile(func() bool {

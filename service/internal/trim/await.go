@@ -30,19 +30,19 @@ func (t *Trimmer) awaitWakeOr(ctx context.Context, await func(context.Context)) 
 	}
 }
 
-// awaitRecord waits until a shared topic has a record. Aborted records count, because they take space too.
+// awaitRecord waits until a public topic has a record. Aborted records count, because they take space too.
 func (t *Trimmer) awaitRecord(ctx context.Context) {
-	var shared []string
+	var public []string
 	for _, target := range t.listTargets() {
-		if target.Shared {
-			shared = append(shared, target.Topic)
+		if target.Public {
+			public = append(public, target.Topic)
 		}
 	}
-	if len(shared) == 0 {
+	if len(public) == 0 {
 		<-ctx.Done()
 		return
 	}
-	consumer, err := t.client.NewConsumer(samsa.ConsumerConfig{Topics: shared, AllPartitions: true, ReadUncommitted: true})
+	consumer, err := t.client.NewConsumer(samsa.ConsumerConfig{Topics: public, AllPartitions: true, ReadUncommitted: true})
 	if err == nil {
 		_, _ = consumer.Poll(ctx, 1)
 		_ = consumer.Close() // there is no group to leave

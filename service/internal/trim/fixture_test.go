@@ -21,7 +21,7 @@ import (
 const jobs = "jobs"
 
 var (
-	shared  = Target{Topic: jobs, Groups: []string{"work"}, Shared: true}
+	public  = Target{Topic: jobs, Groups: []string{"work"}, Public: true}
 	private = Target{Topic: jobs, Groups: []string{"work"}}
 )
 

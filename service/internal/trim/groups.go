@@ -38,7 +38,7 @@ func (c *groupCache) named(target Target, topic partition.Topic) (readers []read
 		if err != nil {
 			return nil, err
 		}
-		if _, isProcess := c.router.View.Topic(topics.InboxTopic(name)); isProcess && !r.reads(topic) && target.Shared {
+		if _, isProcess := c.router.View.Topic(topics.InboxTopic(name)); isProcess && !r.reads(topic) && target.Public {
 			if r, err = c.get(topics.InputGroup(name)); err != nil {
 				return nil, err
 			}

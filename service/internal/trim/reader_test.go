@@ -49,7 +49,7 @@ func TestRoundPassesAWaitingJobOnlyWhileItsWaitTopicExists(t *testing.T) {
 	} {
 		for visibility, hidden := range map[string]bool{"visible": false, "hidden": true} {
 			t.Run(name+", "+visibility, func(t *testing.T) {
-				withFixture(t, shared, func(f *fixture) {
+				withFixture(t, public, func(f *fixture) {
 					if hidden {
 						f.must(f.admin.Grant(f.t.Context(), samsa.Grant{Principal: "*", May: samsa.MayTrim, Name: jobs}))
 						f.must(f.admin.EnforceACLs(f.t.Context(), true))
@@ -65,7 +65,7 @@ func TestRoundPassesAWaitingJobOnlyWhileItsWaitTopicExists(t *testing.T) {
 
 func TestStallTellsARunningGroupFromAStoppedOne(t *testing.T) {
 	for topic, running := range map[string]bool{jobs: true, "mail": false} {
-		withFixture(t, shared, func(f *fixture) {
+		withFixture(t, public, func(f *fixture) {
 			f.create("mail")
 			f.commit("work", at(4))
 			f.join("work", topic)

@@ -26,24 +26,24 @@ var (
 	errRestoring = errors.New("the topic is being restored")
 )
 
-// An incarnation identifies a partition's log between two losses of records. Within it, an offset names one record.
-type incarnation struct {
+// A logIdentity identifies a partition's log between two losses of records. Within it, an offset names one record.
+type logIdentity struct {
 	id         partition.ID
 	lossyEpoch log.Epoch
 }
 
 // A bound is an offset below which no group needs a record.
 type bound struct {
-	of     incarnation
+	of     logIdentity
 	offset log.Offset
 }
 
 // An outcome is the result of one round for one partition.
 type outcome struct {
-	shared bool
+	public bool
 	start  log.Offset // of the log, after the round
 	bound  bound
-	holder string // the group that sets the bound, if the topic is shared and the partition has records
+	holder string // the group that sets the bound, if the topic is public and the partition has records
 	err    error
 
 	holderRuns   bool      // a member of the holder subscribes to the topic
@@ -82,7 +82,7 @@ func (r round) trimTopic(ctx context.Context, target Target, previous map[samsa.
 	outcomes := make(map[samsa.TopicPartition]outcome)
 	topic, err := r.findTopic(ctx, target.Topic)
 	if err != nil && !errors.Is(err, partition.UnknownTopic) {
-		outcomes[samsa.TopicPartition{Topic: target.Topic, Partition: -1}] = outcome{shared: target.Shared, err: err}
+		outcomes[samsa.TopicPartition{Topic: target.Topic, Partition: -1}] = outcome{public: target.Public, err: err}
 	}
 	if err != nil {
 		return outcomes
@@ -90,7 +90,7 @@ func (r round) trimTopic(ctx context.Context, target Target, previous map[samsa.
 	var mu sync.Mutex
 	parallel.ForEach(len(topic.Partitions), len(topic.Partitions), func(n int) { // all at once, so that offline ones block no others
 		tp := samsa.TopicPartition{Topic: target.Topic, Partition: samsa.PartitionID(n)}
-		p := partitionRound{round: r, target: target, topic: topic, log: r.incarnationOf(partition.ID{Topic: topic.ID, Partition: tp.Partition})}
+		p := partitionRound{round: r, target: target, topic: topic, log: r.logIdentityOf(partition.ID{Topic: topic.ID, Partition: tp.Partition})}
 		o := p.trim(ctx, previous[tp])
 		mu.Lock()
 		defer mu.Unlock()
@@ -112,8 +112,8 @@ func (r round) findTopic(ctx context.Context, name string) (partition.Topic, err
 	return topic, nil
 }
 
-func (r round) incarnationOf(id partition.ID) incarnation {
-	return incarnation{id, r.router.LossyEpoch(id)}
+func (r round) logIdentityOf(id partition.ID) logIdentity {
+	return logIdentity{id, r.router.LossyEpoch(id)}
 }
 
 // A partitionRound is the part of a round that concerns one partition.
@@ -121,11 +121,11 @@ type partitionRound struct {
 	round
 	target Target
 	topic  partition.Topic
-	log    incarnation // at the start of the round
+	log    logIdentity // at the start of the round
 }
 
 func (p partitionRound) trim(ctx context.Context, previous outcome) outcome {
-	o := outcome{shared: p.target.Shared, start: previous.start, bound: previous.bound}
+	o := outcome{public: p.target.Public, start: previous.start, bound: previous.bound}
 	info, err := p.requestInfo(ctx)
 	if err != nil {
 		o.err = err
@@ -146,7 +146,7 @@ func (p partitionRound) trim(ctx context.Context, previous outcome) outcome {
 		}
 	}
 	onlyMarkers := info.NextKnown && info.Next >= info.HighWatermark // which some consumers never commit
-	if p.target.Shared && o.start < info.HighWatermark && !onlyMarkers {
+	if p.target.Public && o.start < info.HighWatermark && !onlyMarkers {
 		o.holder = holder.name
 		o.holderRuns = holder.isRunningOn(p.topic)
 	}
@@ -163,7 +163,7 @@ func (p partitionRound) findBound(ctx context.Context, info partition.InfoRespon
 		return 0, reader{}, err
 	}
 	offset, holder, err = p.lowestCommit(ctx, readers, info)
-	if err != nil || offset <= info.Start || !p.target.Shared {
+	if err != nil || offset <= info.Start || !p.target.Public {
 		return offset, holder, err
 	}
 	others, err := p.groups.readersOf(p.topic)
@@ -173,7 +173,7 @@ func (p partitionRound) findBound(ctx context.Context, info partition.InfoRespon
 	return p.lowestCommit(ctx, append(readers, others...), info)
 }
 
-// lowestCommit applies rules T1, T5 and T9. The result is at most the stable offset, because a deletion would wait for
+// lowestCommit applies rules D1, D5 and D9. The result is at most the stable offset, because a deletion would wait for
 // the open transactions.
 func (p partitionRound) lowestCommit(ctx context.Context, readers []reader, info partition.InfoResponse) (lowest log.Offset, holder reader, err error) {
 	for _, r := range readers {
@@ -207,7 +207,7 @@ func (p partitionRound) hasWaitTopic(group string, fingerprint uint32) bool {
 
 func (p partitionRound) requestInfo(ctx context.Context) (info partition.InfoResponse, err error) {
 	err = p.askLeader(ctx, func(ctx context.Context, leader partition.BrokerID) (_ partition.Code, err error) {
-		info, err = p.router.Info(ctx, leader, partition.InfoRequest{ID: p.log.id, FindNext: p.target.Shared})
+		info, err = p.router.Info(ctx, leader, partition.InfoRequest{ID: p.log.id, FindNext: p.target.Public})
 		if state, _ := p.router.View.State(p.log.id); info.Epoch > state.Epoch {
 			return partition.NotLeader, err // the view does not know yet whether that election has lost records
 		}
@@ -228,7 +228,7 @@ func (p partitionRound) askLeader(ctx context.Context, request func(context.Cont
 	var replaced error
 	var timer cluster.AttemptTimer
 	err := p.router.AskLeader(ctx, p.target.Topic, p.log.id.Partition, func(id partition.ID, leader partition.BrokerID) (partition.Code, error) {
-		if p.incarnationOf(id) != p.log {
+		if p.logIdentityOf(id) != p.log {
 			replaced = errReplaced
 			return partition.OK, nil
 		}

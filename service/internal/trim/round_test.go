@@ -29,7 +29,7 @@ func TestRoundDeletesOnlyBelowThePreviousAndTheCurrentCommit(t *testing.T) {
 		"at the end":    {previous: 10, current: 10, start: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, target := range []Target{shared, private} {
+			for _, target := range []Target{public, private} {
 				withFixture(t, target, func(f *fixture) {
 					f.commit("work", at(c.previous))
 					f.step()
@@ -57,7 +57,7 @@ func TestRoundRepeatsNoDeletion(t *testing.T) {
 }
 
 func TestNamedGroupWithoutCommitHoldsItsPartition(t *testing.T) {
-	withFixture(t, Target{Topic: jobs, Groups: []string{"work", "audit"}, Shared: true}, func(f *fixture) {
+	withFixture(t, Target{Topic: jobs, Groups: []string{"work", "audit"}, Public: true}, func(f *fixture) {
 		f.commit("work", at(8))
 		f.requireTrimmedTo(0)
 		f.must(f.admin.AddPartitions(f.t.Context(), jobs, 2))
@@ -72,7 +72,7 @@ func TestNamedGroupWithoutCommitHoldsItsPartition(t *testing.T) {
 	})
 }
 
-func TestUnnamedGroupHoldsRecordsOnlyOfSharedTopicsThatItReads(t *testing.T) {
+func TestUnnamedGroupHoldsRecordsOnlyOfPublicTopicsThatItReads(t *testing.T) {
 	with := func(metadata string) func(*fixture) {
 		return func(f *fixture) {
 			position := at(3)
@@ -85,14 +85,14 @@ func TestUnnamedGroupHoldsRecordsOnlyOfSharedTopicsThatItReads(t *testing.T) {
 		read   func(*fixture)
 		start  samsa.Offset
 	}{
-		"commit":      {shared, with(""), 3},
-		"not shared":  {private, with(""), 8},
-		"share group": {shared, with("samsa.share.1;;3;"), 3},
-		"taken over":  {shared, with(deploy.Retire("")), 8},
-		"member":      {shared, func(f *fixture) { f.join("other", jobs) }, 0},
-		"pattern":     {shared, func(f *fixture) { f.join("other", "jo*") }, 0},
-		"other topic": {shared, func(f *fixture) { f.create("mail"); f.join("other", "mail") }, 8},
-		"stopped before the topic was created": {shared, func(f *fixture) {
+		"commit":      {public, with(""), 3},
+		"not public":  {private, with(""), 8},
+		"share group": {public, with("samsa.share.1;;3;"), 3},
+		"taken over":  {public, with(deploy.Retire("")), 8},
+		"member":      {public, func(f *fixture) { f.join("other", jobs) }, 0},
+		"pattern":     {public, func(f *fixture) { f.join("other", "jo*") }, 0},
+		"other topic": {public, func(f *fixture) { f.create("mail"); f.join("other", "mail") }, 8},
+		"stopped before the topic was created": {public, func(f *fixture) {
 			f.must(f.admin.DeleteTopic(f.t.Context(), jobs))
 			f.create("joy")
 			consumer := f.join("other", "jo*")
@@ -100,7 +100,7 @@ func TestUnnamedGroupHoldsRecordsOnlyOfSharedTopicsThatItReads(t *testing.T) {
 			f.must(consumer.Close())
 			f.create(jobs)
 		}, 0},
-		"pending commit": {shared, func(f *fixture) { f.commitInOpenTransaction("other", 9) }, 0},
+		"pending commit": {public, func(f *fixture) { f.commitInOpenTransaction("other", 9) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, c.target, func(f *fixture) {
@@ -140,7 +140,7 @@ func (f *fixture) commitInOpenTransaction(name string, offset samsa.Offset) {
 }
 
 func TestPendingCommitFreesNothing(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.commit("work", at(4))
 		f.commitInOpenTransaction("work", 9)
 		f.requireTrimmedTo(4)
@@ -148,7 +148,7 @@ func TestPendingCommitFreesNothing(t *testing.T) {
 }
 
 func TestRoundStopsAtAnOpenTransaction(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.inOpenTransaction(samsa.TransactorConfig{}, sendOne, func() {
 			f.commit("work", at(11))
 			began := time.Now()
@@ -165,7 +165,7 @@ func TestRoundDeletesNothingAfterAnError(t *testing.T) {
 		"listing":     func(r samsa.Request) bool { return r.Operation == samsa.OpDescribe && r.Topic+r.Group == "" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFixture(t, shared, func(f *fixture) {
+			withFixture(t, public, func(f *fixture) {
 				f.commit("work", at(8))
 				f.commit("other", at(3))
 				f.step()
@@ -181,7 +181,7 @@ func TestRoundDeletesNothingAfterAnError(t *testing.T) {
 
 // The commits of a group without members come from a second request.
 func TestRoundDeletesNothingIfCommitsAreNotReadable(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.commit("work", at(8))
 		f.commit("other", at(3))
 		var requests atomic.Int64
@@ -192,7 +192,7 @@ func TestRoundDeletesNothingIfCommitsAreNotReadable(t *testing.T) {
 }
 
 func TestRoundExaminesGroupsOnlyIfThatCanFreeRecords(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		requireOutcome := func(holder string) {
 			o := f.trimmer.outcomes[at(0).TopicPartition]
 			require.NoError(f.t, o.err)
@@ -222,7 +222,7 @@ func TestRoundExaminesGroupsOnlyIfThatCanFreeRecords(t *testing.T) {
 }
 
 func TestRoundDeletesNothingWhileGroupsMayBeHidden(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		ctx := f.t.Context()
 		f.commit("work", at(8))
 		f.commit("other", at(3))
@@ -236,7 +236,7 @@ func TestRoundDeletesNothingWhileGroupsMayBeHidden(t *testing.T) {
 }
 
 func TestRoundSearchesTheGroupsOnceForAllTopics(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.create("mail")
 		mail := at(8)
 		mail.Topic = "mail"
@@ -255,20 +255,20 @@ func TestRoundSearchesTheGroupsOnceForAllTopics(t *testing.T) {
 			return f.requests.Load()
 		}
 		forOne := count()
-		f.trimmer.Add(Target{Topic: "mail", Groups: []string{"work"}, Shared: true})
+		f.trimmer.Add(Target{Topic: "mail", Groups: []string{"work"}, Public: true})
 		require.Equal(f.t, forOne, count())
 	})
 }
 
 func TestCommitBeyondTheEndFreesNothing(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.commit("work", at(11))
 		f.requireTrimmedTo(0)
 	})
 }
 
 func TestCommitThatIsNewerThanThePartitionInfoCounts(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.commit("work", at(10))
 		offset, _, err := f.partitionRound().findBound(f.t.Context(), partition.InfoResponse{HighWatermark: 9})
 		f.must(err)
@@ -281,11 +281,11 @@ func (f *fixture) partitionRound() partitionRound {
 	r := round{router, newGroupCache(ctx, router)}
 	topic, err := r.findTopic(ctx, jobs)
 	f.must(err)
-	return partitionRound{r, shared, topic, r.incarnationOf(partition.ID{Topic: topic.ID})}
+	return partitionRound{r, public, topic, r.logIdentityOf(partition.ID{Topic: topic.ID})}
 }
 
 func TestStaleCommitFreesNoRecordThatReplacedALostOne(t *testing.T) {
-	withBrokers(t, 5, shared, func(f *fixture) {
+	withBrokers(t, 5, public, func(f *fixture) {
 		f.replaceRecords(func(end samsa.Position) { f.commit("work", end) })
 		f.requireTrimmedTo(10)
 	})
@@ -304,7 +304,7 @@ func TestBoundIsVoidInAReplacedLog(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBrokers(t, c.brokers, shared, func(f *fixture) {
+			withBrokers(t, c.brokers, public, func(f *fixture) {
 				var interrupted partitionRound
 				c.replace(f, func() {
 					f.commit("work", at(8))
@@ -326,7 +326,7 @@ func TestBoundIsVoidInAReplacedLog(t *testing.T) {
 }
 
 func TestNameOfAProcessStandsForItsInputGroup(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.commit(topics.InputGroup("work"), at(8))
 		f.requireTrimmedTo(0) // there is no such process yet
 
@@ -343,7 +343,7 @@ func TestNameOfAProcessStandsForItsInputGroup(t *testing.T) {
 func TestRoundLeavesOtherKindsOfTopicsAlone(t *testing.T) {
 	for name, config := range map[string]samsa.TopicConfig{"compacted": {Name: jobs, Compact: true}, "key history": {Name: jobs, KeyHistory: true}} {
 		t.Run(name, func(t *testing.T) {
-			withFixture(t, shared, func(f *fixture) {
+			withFixture(t, public, func(f *fixture) {
 				f.must(f.admin.DeleteTopic(f.t.Context(), jobs))
 				f.must(f.admin.CreateTopic(f.t.Context(), config))
 				f.send(jobs, 0, 10)
@@ -355,7 +355,7 @@ func TestRoundLeavesOtherKindsOfTopicsAlone(t *testing.T) {
 }
 
 func TestRoundLeavesATopicAloneDuringItsRestore(t *testing.T) {
-	withFixture(t, Target{Topic: "restored", Groups: []string{"work"}, Shared: true}, func(f *fixture) {
+	withFixture(t, Target{Topic: "restored", Groups: []string{"work"}, Public: true}, func(f *fixture) {
 		config := samsa.TopicConfig{Name: "restored", Partitions: 1}
 		_, err := unexported.Router(f.admin).Backups().RestoreTopic(f.t.Context(), partition.RestoreTopicRequest{Config: config, Mark: "m"})
 		f.must(err)

@@ -19,7 +19,7 @@ const (
 	Delay = time.Minute
 
 	// A stall is reported once it has lasted longer than reportInterval, and then at that interval. A denial in a
-	// shared topic is first reported after denialGrace, by when a trimmer with the permission would have made progress.
+	// public topic is first reported after denialGrace, by when a trimmer with the permission would have made progress.
 	reportInterval = time.Hour
 	denialGrace    = 2*Delay + Delay/2
 )
@@ -29,10 +29,10 @@ type Target struct {
 	Topic  string
 	Groups []string // must not be empty
 
-	// Shared means that other groups may read the topic too, and that any of its groups may run in another
+	// Public means that other groups may read the topic too, and that any of its groups may run in another
 	// program. The trimmer then searches all groups, and watches the topic for records by itself. For any other
 	// topic it needs no permission on the cluster, and relies on [Trimmer.Wake].
-	Shared bool
+	Public bool
 }
 
 // A Stall is the reason why the oldest records of a topic have not been deleted for long.
@@ -82,7 +82,7 @@ func (t *Trimmer) Add(target Target) {
 	}
 }
 
-// Wake must be called for each record of a topic that is not shared. It does not block.
+// Wake must be called for each record of a topic that is not public. It does not block.
 func (t *Trimmer) Wake() { chans.Notify(t.active) }
 
 func (t *Trimmer) listTargets() []Target {
@@ -100,7 +100,7 @@ const (
 	afterDelay              // records are due, or there was an error
 )
 
-// Run deletes records until ctx ends or the client is closed. It makes no requests while the shared topics are empty,
+// Run deletes records until ctx ends or the client is closed. It makes no requests while the public topics are empty,
 // and the groups of the others are idle.
 func (t *Trimmer) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -149,7 +149,7 @@ func (t *Trimmer) step(ctx context.Context) (next need) {
 
 func (t *Trimmer) reportIfDue(tp samsa.TopicPartition, o outcome) {
 	limit := reportInterval
-	if o.shared && errors.Is(o.err, samsa.ErrDenied) {
+	if o.public && errors.Is(o.err, samsa.ErrDenied) {
 		limit = denialGrace
 	}
 	if time.Since(o.stalledSince) > limit && time.Since(t.reportedAt[tp.Topic]) > reportInterval {

@@ -18,7 +18,7 @@ func TestTrimmerDeletesOneToTwoMinutesAfterTheCommit(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFixture(t, shared, func(f *fixture) {
+			withFixture(t, public, func(f *fixture) {
 				prepare(f)
 				f.run()
 				for i, pause := range []time.Duration{time.Second, 50 * time.Second, 10 * time.Minute, 3 * time.Hour} {
@@ -36,7 +36,7 @@ func TestTrimmerDeletesOneToTwoMinutesAfterTheCommit(t *testing.T) {
 
 // The partitions of a round wait for one description of each group. If they did so on a mutex, this test would hang.
 func TestRoundLetsVirtualTimePass(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.must(f.admin.AddPartitions(f.t.Context(), jobs, 2))
 		f.send(jobs, 1, 10)
 		second := at(5)
@@ -47,8 +47,8 @@ func TestRoundLetsVirtualTimePass(t *testing.T) {
 	})
 }
 
-func TestTrimmerSleepsUntilASharedTopicHasARecord(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+func TestTrimmerSleepsUntilAPublicTopicHasARecord(t *testing.T) {
+	withFixture(t, public, func(f *fixture) {
 		requireDeleted := func(commit samsa.Position, want ...samsa.Offset) {
 			f.commit("work", commit)
 			time.Sleep(2*Delay + time.Second)
@@ -77,7 +77,7 @@ func TestTrimmerSleepsUntilASharedTopicHasARecord(t *testing.T) {
 }
 
 func TestTrimmerSleepsWhileAnIdleGroupHoldsTheRecords(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.run()
 		time.Sleep(5 * Delay)
 		require.Zero(f.t, f.requestsDuring(50*time.Minute))
@@ -111,9 +111,9 @@ func TestTrimmerReportsAStallOnlyAfterItsLimit(t *testing.T) {
 		group   string
 	}{
 		"private topic": {private, denyDeletions, firstFailure + time.Hour, ""},
-		"denial":        {shared, denyDeletions, 2 * Delay, "work"},
-		"named group":   {shared, func(*fixture) {}, time.Hour + Delay, "work"},
-		"other group": {shared, func(f *fixture) {
+		"denial":        {public, denyDeletions, 2 * Delay, "work"},
+		"named group":   {public, func(*fixture) {}, time.Hour + Delay, "work"},
+		"other group": {public, func(f *fixture) {
 			f.commit("work", at(4))
 			f.commit("other", at(0))
 		}, time.Hour + Delay, "other"},
@@ -137,7 +137,7 @@ func TestTrimmerReportsAStallOnlyAfterItsLimit(t *testing.T) {
 }
 
 func TestTrimmerReportsNoGroupThatMakesProgress(t *testing.T) {
-	withFixture(t, shared, func(f *fixture) {
+	withFixture(t, public, func(f *fixture) {
 		f.run()
 		for offset := range samsa.Offset(5) {
 			time.Sleep(50 * time.Minute)

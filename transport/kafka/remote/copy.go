@@ -65,7 +65,7 @@ func Copy(ctx context.Context, from, to *samsa.Client, topic string, groups ...s
 //
 // Both functions fail if a group's commits show that it has external offsets, and external lacks it.
 // They cannot recognize a group that never commits or sets its own commit metadata, or that last
-// ran with a release up to c2f5cd0.
+// ran with Samsa 0.2.0 or earlier.
 func CopyWithExternalOffsets(
 	ctx context.Context, from, to *samsa.Client, topic string, external map[string]samsa.ExternalOffsets, groups ...string,
 ) error {
