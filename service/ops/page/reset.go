@@ -2,8 +2,10 @@ package page
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -13,15 +15,28 @@ import (
 )
 
 // A reset has two steps. A view shows its offsets, and its form then commits exactly those.
+// That view has no field for the position, because an edited position would not match the offsets.
 
 // boundedResetCode is the outcome of a reset whose counts may be too high.
 const boundedResetCode = "reset-group-at-most"
+
+// A resetRefusedError is [samsa.ErrGroupNotEmpty] with a remedy for the group's view, which displays it.
+type resetRefusedError struct{}
+
+func (resetRefusedError) Error() string {
+	return "The group has members, so it was not reset. Stop them, and evict those that are away. Then reload this page, and show the offsets again."
+}
+
+func (resetRefusedError) Unwrap() error { return samsa.ErrGroupNotEmpty }
 
 // resetPageData is the data of the "reset" template.
 type resetPageData struct {
 	Group, To  string
 	InputError string
-	IsFuture   bool // To is a time that has not come yet
+	IsOffset   bool      // To is a number, which only the command accepts
+	IsEditing  bool      // the view has the field for To instead of the offsets
+	Time       time.Time // zero unless To is a time or an age
+	IsFuture   bool      // To is a time that has not come yet
 	HasMembers bool
 
 	Rows              []resetRow
@@ -61,16 +76,22 @@ func (p *server) resetView(ctx context.Context, s *snapshot, r request) (view, e
 	if p.Allow == nil {
 		return view{}, errReadOnly
 	}
-	d := &resetPageData{Group: r.Get("group"), To: r.Get("reset")}
+	d := &resetPageData{Group: r.Get("group"), To: strings.TrimSpace(r.Get("reset")), IsEditing: r.Has("edit")}
 	v := view{TemplateName: "reset", Title: "Reset group " + d.Group, Data: d}
+	if d.IsEditing {
+		return v, nil
+	}
 	to, err := cli.ParsePosition(d.To)
 	if err == nil && to.IsOffset {
-		err = fmt.Errorf("%d may be an offset, and each partition has its own; use start, end or a time, or `samsa group reset` for one partition", to.Offset)
+		d.IsOffset = true
+		err = fmt.Errorf("%d may be an offset, and each partition has its own; use start, end or a time", to.Offset)
 	}
 	if err != nil {
+		d.IsEditing = true
 		d.InputError = err.Error()
 		return v, inputError(d.InputError)
 	}
+	d.Time = to.Time
 	d.IsFuture = to.Time.After(time.Now())
 	info, positions, err := p.planReset(ctx, d.Group, to.Start())
 	if err != nil {
@@ -127,6 +148,9 @@ func (p *server) resetGroup(ctx context.Context, form query) (outcome, error) {
 	for i, earliest := range positions {
 		field := resetRow{TopicPartition: earliest.TopicPartition, Old: progress(earliest.TopicPartition).Committed}.Field()
 		shown, err := strconv.ParseInt(form.Get(field), 10, 64)
+		if err != nil && len(info.Members) > 0 { // a member has committed since the preview
+			return outcome{}, resetRefusedError{}
+		}
 		if err != nil {
 			return outcome{}, inputError("The form does not have the group's current offsets and partitions, so the group was not reset. Show the offsets again.")
 		}
@@ -134,7 +158,11 @@ func (p *server) resetGroup(ctx context.Context, form query) (outcome, error) {
 			positions[i] = samsa.Position{TopicPartition: earliest.TopicPartition, Offset: offset, Epoch: log.NoEpoch}
 		}
 	}
-	if err := p.Client.Group(group).Commit(ctx, positions...); err != nil {
+	err = p.Client.Group(group).Commit(ctx, positions...)
+	if errors.Is(err, samsa.ErrGroupNotEmpty) {
+		return outcome{}, resetRefusedError{}
+	}
+	if err != nil {
 		return outcome{}, err
 	}
 	o := outcome{Code: string(ResetGroup), Numbers: [3]int64{int64(len(positions)), formNumber(form, "skipped"), formNumber(form, "repeated")}}

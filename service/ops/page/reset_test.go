@@ -3,7 +3,9 @@ package page_test
 import (
 	"context"
 	"errors"
+	"html"
 	"net/http"
+	"regexp"
 	"testing"
 	"time"
 
@@ -145,5 +147,67 @@ func TestResetCountsTheRecordsThatHandlersHaveNotFinished(t *testing.T) {
 		require.Contains(s, s.previewReset("end"), "It skips 2 records, and repeats 0 records.")
 		require.Contains(s, s.previewReset("start"), "It skips 0 records, and repeats 8 records.")
 		require.Contains(s, s.outcomeOf("", formIn(s.previewReset("3d12h"), page.ResetGroup)), "It skips at most 2 records, and repeats at most 3 records.")
+	})
+}
+
+func TestResetPositionIsNotEditableBesideItsConfirmation(t *testing.T) {
+	withResetSite(t, func(s *testSite) {
+		preview := s.previewReset("7d")
+		require.Contains(s, preview, "Reset to these offsets")
+		require.NotContains(s, preview, `name="reset"`)
+
+		link := regexp.MustCompile(`href="([^"]+)">Change the position`).FindStringSubmatch(preview)
+		require.NotNil(s, link)
+		editor := s.followLink(200, html.UnescapeString(link[1]))
+		require.Contains(s, editor, `name="reset" value="7d"`)
+		require.NotContains(s, editor, `method="post"`)
+		require.NotContains(s, editor, "no partition")
+	})
+}
+
+func TestResetSummaryNamesThePosition(t *testing.T) {
+	withResetSite(t, func(s *testSite) {
+		weekAgo := time.Now().Add(-7 * 24 * time.Hour).Format(time.DateTime)
+		require.Contains(s, s.previewReset("start"), "The new position is <strong>start</strong>. It skips")
+		require.Contains(s, s.previewReset(" 7d "), "The new position is <strong>7d</strong> ("+weekAgo)
+	})
+}
+
+func TestResetNamesAMemberThatJoinedAfterItsPreview(t *testing.T) {
+	for name, commits := range map[string]bool{"with a commit": true, "without a commit": false} {
+		t.Run(name, func(t *testing.T) {
+			withResetSite(t, func(s *testSite) {
+				form := formIn(s.previewReset("start"), page.ResetGroup)
+				member, err := s.client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, Manual: true})
+				require.NoError(s, err)
+				defer func() { _ = member.Close() }() // in case an assertion fails
+				recs, err := member.Poll(s.Context(), 1)
+				require.NoError(s, err)
+				if commits {
+					require.NoError(s, member.Commit(s.Context(), recs...))
+				}
+				before := s.committed()
+				require.Equal(s, commits, before != 4)
+
+				next := s.postOnly(s.Context(), "", form).Header().Get("Location")
+				view := s.followLink(http.StatusConflict, next)
+				require.Contains(s, view, "The group has members, so it was not reset. Stop them")
+				require.Equal(s, before, s.committed())
+
+				require.NoError(s, member.Close())
+				time.Sleep(time.Minute) // the shared health check expires
+				view = s.followLink(http.StatusConflict, next)
+				require.Contains(s, view, `name="reset" value="start"`)
+				require.Contains(s, view, "<button>Show the offsets</button>")
+			})
+		})
+	}
+}
+
+func TestResetToAnOffsetShowsTheCommandAsCode(t *testing.T) {
+	withResetSite(t, func(s *testSite) {
+		view := s.get(400, "group", "mail", "reset", "5")
+		require.Contains(s, view, "<code>samsa group reset</code>")
+		require.NotContains(s, view, "`")
 	})
 }
