@@ -3,7 +3,9 @@ package page
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/samsalog/samsa"
@@ -15,6 +17,14 @@ import (
 const (
 	maxDeadLettersPerPage = 100 // dead letters per view, and per call of a deadLetterAction
 	errorPreviewBytes     = 100 // bytes of an error that are shown without expanding it
+)
+
+var (
+	// letterNameSyntax matches a topic, a partition, or the name of a dead letter.
+	letterNameSyntax = regexp.MustCompile(`^[\w.-]+(/|[/:-]\d{1,9}(@\d+(#\d+)?)?)?$`)
+
+	// letterPartitionSyntax splits a name into its topic, its partition and the rest.
+	letterPartitionSyntax = regexp.MustCompile(`^(.+)[/:-](\d{1,9})(@.*)?$`)
 )
 
 // deadLettersPageData is the data of the "letters" template.
@@ -31,6 +41,14 @@ type deadLettersPageData struct {
 	OfShareGroup bool // they cannot be sent back
 }
 
+// HasMalformedName reports whether the name in the search has none of the accepted forms.
+func (d deadLettersPageData) HasMalformedName() bool {
+	return d.Name != "" && !letterNameSyntax.MatchString(d.Name)
+}
+
+// TrimmedKey returns the key in the search without the spaces around it.
+func (d deadLettersPageData) TrimmedKey() string { return strings.TrimSpace(d.Key) }
+
 type deadLetterRow struct {
 	handle.Letter
 	ID             string
@@ -43,12 +61,18 @@ func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 	group := q.Get("letters")
 	l, tabs := deadLettersPageData{Group: group}, group
 	l.letterFilter = letterFilter{Name: strings.TrimSpace(q.Get("name")), Key: q.Get("key")}
-	l.From = samsa.Offset(max(formNumber(q, "from"), 0))
+	from := samsa.Offset(max(formNumber(q, "from"), 0))
 	if l.Key != "" && !p.ShowRecords {
 		return view{}, errHidden
 	}
+	name := l.Name
 	letters, err := p.letters.read(ctx, group, func(s *letterSet) []samsa.Offset {
+		l.Name = p.resolveLetterName(s, name)
 		count, newest := s.count(l.letterFilter)
+		l.From = from
+		if newest < from { // the page has become empty
+			l.From = 0
+		}
 		offsets := s.oldest(l.letterFilter, l.From, maxDeadLettersPerPage+1)
 		l.Count, l.More = count, s.hasOverflowed()
 		l.Next = 0
@@ -78,7 +102,29 @@ func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 			l.OfShareGroup, tabs = true, ""
 		}
 	}
-	return view{TemplateName: "letters", Title: "Dead letters of " + group, Group: tabs, Data: l}, nil
+	title := "Dead letters of " + group
+	if l.From > 0 {
+		title += ", later page"
+	}
+	return view{TemplateName: "letters", Title: title, Group: tabs, Data: l}, nil
+}
+
+// resolveLetterName converts the command's forms of a partition, such as orders:3 and orders-3, to the form of
+// a letterFilter. As in the command, a topic named orders-3 takes precedence. A name is unchanged unless only
+// its conversion has matches.
+func (p *server) resolveLetterName(s *letterSet, name string) string {
+	m := letterPartitionSyntax.FindStringSubmatch(name)
+	if m == nil {
+		return name
+	}
+	id, _ := strconv.Atoi(m[2]) // the pattern limits the digits
+	converted := fmt.Sprintf("%s/%d%s", m[1], id, m[3])
+	hasMatches := func(name string) bool { return len(s.oldest(letterFilter{Name: name}, 0, 1)) > 0 }
+	topic, _ := unexported.Router(p.Client).View.Topic(name)
+	if converted == name || len(topic.Partitions) > 0 || hasMatches(name) || !hasMatches(converted) {
+		return name
+	}
+	return converted
 }
 
 // formatDeadLetterReason describes why a record became a dead letter. If it exhausted its attempts,

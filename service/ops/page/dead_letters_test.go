@@ -157,3 +157,102 @@ func TestInterruptedActionSaysHowManyItHasChanged(t *testing.T) {
 		require.Equal(s, 150, s.requireSameAsLetters())
 	})
 }
+
+func TestEmptiedLastPageOfDeadLettersShowsTheFirst(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 103, 1)
+		form := formIn(s.get(200, "letters", "mail", "from", "100"), page.Drop)
+		form.Set("rows", "on")
+		view := s.outcomeOf("?letters=mail&from=100", form)
+		require.Contains(s, view, "Dropped 3 dead letters.")
+		require.Len(s, letterIDsIn(view), 100)
+		require.NotContains(s, view, "First page")
+		require.NotContains(s, view, "later page")
+	})
+}
+
+func TestLaterPageOfDeadLettersIsLabeled(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 103, 1)
+		require.NotContains(s, s.get(200, "letters", "mail"), "later page")
+		view := s.get(200, "letters", "mail", "from", "100")
+		require.Contains(s, view, "<h1>Dead letters of mail, later page</h1>")
+		require.Contains(s, view, "103 dead letters; 3 shown on this later page")
+	})
+}
+
+func TestHeaderBoxOfOneDeadLetterIsSingular(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 1, 1)
+		require.Contains(s, s.get(200, "letters", "mail"), "> this one</label>")
+		s.addLetters(1, 2, 1)
+		require.Contains(s, s.get(200, "letters", "mail"), "> these 2</label>")
+	})
+}
+
+func TestDeadLetterSearchAcceptsThePartitionSyntaxOfTheCommand(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.createTopic(samsa.TopicConfig{Name: "orders-7"})
+		for _, l := range []deadletter.Letter{
+			{Topic: "orders", Partition: 5, Offset: 33},
+			{Topic: "orders", Partition: 6, Offset: 33},
+			{Topic: "orders", Partition: 7, Offset: 33},
+			{Topic: "orders-6", Partition: 1, Offset: 33},
+		} {
+			rec := samsa.Record{Topic: topics.DeadLetterTopic("mail")}
+			rec.Key, rec.Value, rec.Headers = l.Encode("mail")
+			s.produceRecords(rec)
+		}
+		for name, want := range map[string][]string{
+			"orders:5":    {"orders/5@33"},
+			"orders-5":    {"orders/5@33"},
+			"orders/05":   {"orders/5@33"},
+			"orders:5@33": {"orders/5@33"},
+			"orders-5/":   nil,
+			"orders-6":    {"orders-6/1@33"}, // a topic takes precedence, even a deleted one
+			"orders-6-1":  {"orders-6/1@33"},
+			"orders-7":    nil, // this topic exists, and has no dead letters
+		} {
+			require.Equal(s, want, letterIDsIn(s.get(200, "letters", "mail", "name", name)), name)
+		}
+
+		form := formIn(s.get(200, "letters", "mail", "name", "orders-5"), page.Drop)
+		form.Set("all", "1")
+		require.Contains(s, s.outcomeOf("", form), "Dropped 1 dead letter.")
+		require.Equal(s, 3, s.requireSameAsLetters())
+	})
+}
+
+func TestDeadLetterSearchExplainsAMalformedName(t *testing.T) {
+	const hint = "This name is malformed."
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 3, 1)
+		for _, name := range []string{"orders/5@x", "orders/x", "orders@5", "orders 5", "/5", "orders/0@1#x"} {
+			view := s.get(200, "letters", "mail", "name", name)
+			require.Contains(s, view, hint, name)
+			require.Contains(s, view, `name="name" value="`+name+`"`)
+		}
+		for _, name := range []string{"", "other", "other/", "orders:9", "orders/0@9", "orders/0@1#2"} {
+			require.NotContains(s, s.get(200, "letters", "mail", "name", name), hint, name)
+		}
+	})
+}
+
+func TestDeadLetterSearchExplainsSpacesAroundAKey(t *testing.T) {
+	hint := regexp.MustCompile(`href="([^"]+)">Search without the spaces`)
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 6, 1)
+		link := hint.FindStringSubmatch(s.get(200, "letters", "mail", "name", "orders/0@4", "key", "key 1 "))
+		require.NotNil(s, link)
+		require.Equal(s, []string{letterID(4)}, letterIDsIn(s.followLink(200, html.UnescapeString(link[1]))))
+		require.NotRegexp(s, hint, s.get(200, "letters", "mail", "key", "key 9"))
+
+		l := deadletter.Letter{Topic: "orders", Offset: 6, Key: []byte("key 1 ")}
+		rec := samsa.Record{Topic: topics.DeadLetterTopic("mail")}
+		rec.Key, rec.Value, rec.Headers = l.Encode("mail")
+		s.produceRecords(rec)
+		view := s.get(200, "letters", "mail", "key", "key 1 ")
+		require.Equal(s, []string{letterID(6)}, letterIDsIn(view))
+		require.NotRegexp(s, hint, view)
+	})
+}

@@ -1,13 +1,16 @@
 package browser
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/ops/page"
 )
 
 func TestDeadLettersCanBePagedSearchedAndChosen(t *testing.T) {
@@ -87,4 +90,24 @@ func TestOverviewKeepsTheFocusAndSaysWhenItStopsUpdating(t *testing.T) {
 	b.checkLayout("selecting")
 	b.run("getSelection().removeAllRanges()")
 	b.waitFor(fmt.Sprintf("!document.body.innerText.includes(%q)", notice))
+}
+
+func TestHeaderBoxIsIndeterminateWhileSomeDeadLettersAreTicked(t *testing.T) {
+	const indeterminate = `document.querySelector("[name=rows]").indeterminate`
+	s := newOperatorSite(t, 1)
+	s.addDeadLetters(3)
+	s.page = page.New(page.Config{Client: s.client, Allow: func(*http.Request, page.Action) error { return errors.New("not today") }})
+	b := s.open("?letters=mail")
+	b.click("[name=rows]", "")
+	require.Equal(t, false, b.run(indeterminate))
+	b.click("[name=letter]", "")
+	require.Equal(t, true, b.run(indeterminate))
+
+	b.click("button", "Send back")
+	b.waitForText("not today")
+	require.Equal(t, true, b.run(indeterminate), "a failed action keeps the ticks")
+	b.click("[name=letter]", "")
+	require.Equal(t, false, b.run(indeterminate), "all rows are ticked")
+	b.click("[name=rows]", "")
+	require.Equal(t, false, b.run(indeterminate), "no row is ticked")
 }
