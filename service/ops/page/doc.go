@@ -19,6 +19,7 @@
 // A submitted form acts at most once, and leads to an address that shows its outcome and is safe to
 // reload. Each instance of the handler remembers its last 10,000 forms, and accepts those that others
 // have rendered. So behind a load balancer, only a script keeps a double click from reaching two of them.
+// A restart forgets the forms, so one that is posted again afterwards acts again.
 //
 // The cause of a failure and the form's input stay in the memory of one instance, up to 16 MiB in all.
 // Another one says only that the action has failed, or may have taken effect.
@@ -27,6 +28,7 @@
 // offsets, unless the group has committed others meanwhile.
 //
 // Dead letters can be found by a name such as orders/3@17, by its topic or partition, or by an exact key.
+// As in the command, a partition is orders/3, orders:3 or orders-3.
 // The choice of all matches does not cover those that have arrived since they were counted.
 //
 // # Load
