@@ -14,6 +14,8 @@ type Assignment struct {
 	MinISR int
 	Peers  []Peer // the other replicas
 
+	Substitutes []partition.BrokerID // see [Substitutes]
+
 	// Registered means that the metadata includes the registration of the broker's current
 	// incarnation. Until then the broker must not even follow, because the metadata may name a
 	// leader that is older than the local log and would make the broker truncate it.
@@ -41,11 +43,38 @@ func Assign(t *partition.Table, id partition.ID, self partition.BrokerID, epoch 
 		b, ok := t.Broker(p)
 		a.Peers = append(a.Peers, Peer{ID: p, Epoch: b.Epoch, Active: ok && !b.Fenced && !b.Stopping && !b.Full})
 	}
+	a.Substitutes = Substitutes(t, id)
 	b, _ := t.Broker(self)
 	if a.Registered = epoch != 0 && b.Epoch == epoch; a.Registered && !b.Fenced {
 		a.Self = b.Epoch
 	}
 	return a, true
+}
+
+// Substitutes returns the full brokers that may join a partition's ISR to replace a lagging member. There are
+// none unless the ISR depends on a full broker for its MinISR anyway. That member may have no space at all,
+// while a substitute still has the space that is kept for handlers.
+func Substitutes(t *partition.Table, id partition.ID) (substitutes []partition.BrokerID) {
+	st, known := t.Partition(id)
+	if !known || t.Level() < partition.LevelOfSubstitutes {
+		return nil
+	}
+	membersWithSpace := 0
+	for _, p := range st.Replicas {
+		b, ok := t.Broker(p)
+		inISR := slices.Contains(st.ISR, p)
+		switch {
+		case !ok || b.Fenced || b.Stopping:
+		case inISR && !b.Full:
+			membersWithSpace++
+		case !inISR && b.Full:
+			substitutes = append(substitutes, p)
+		}
+	}
+	if membersWithSpace >= t.MinISR(id) {
+		return nil
+	}
+	return substitutes
 }
 
 // Gone reports whether broker self should delete its replica of a partition that a committed record

@@ -60,6 +60,8 @@ type (
 		State  partition.State
 		MinISR int
 		Peers  []Peer // the other replicas
+
+		Substitutes []partition.BrokerID // see [Substitutes]
 	}
 )
 

@@ -110,7 +110,22 @@ func (l *Leader) canJoinISR(p *followerProgress, now time.Time) bool {
 	if p.labelledBehind {
 		return false // after a crash, it would count as damaged although the cluster relies on it
 	}
-	return !p.inISR && p.eligibleForISR() && l.recentlyCaughtUp(p, now) && p.ackedOffset >= max(l.highWatermark, l.epochStartOffset) && p.logStart >= l.firstUndeletedOffset()
+	isEligible := p.eligibleForISR() || l.needsSubstitute(p, now)
+	return !p.inISR && isEligible && l.recentlyCaughtUp(p, now) && p.ackedOffset >= max(l.highWatermark, l.epochStartOffset) && p.logStart >= l.firstUndeletedOffset()
+}
+
+// needsSubstitute reports whether p is one of the [Substitutes], and is ahead of a lagging member that MinISR needs.
+// If that member is out of space, it would otherwise block the commits that free space.
+func (l *Leader) needsSubstitute(p *followerProgress, now time.Time) bool {
+	if !slices.Contains(l.substitutes, p.id) || !p.hasValidAck() || l.exceedsMinISR() {
+		return false
+	}
+	for i := range l.followers {
+		if member := &l.followers[i]; member.inISR && member.ackedOffset < p.ackedOffset && l.isLagging(member, now) {
+			return true
+		}
+	}
+	return false
 }
 
 // handleProposalResult processes the controller's response to a proposal.
@@ -152,6 +167,7 @@ func (l *Leader) handleMetadata(now time.Time, in MetadataChanged) {
 	// The metadata may be older than the response to a proposal, but it is still the latest
 	// information on brokers and configuration. A stale MinISR is safe; see hasMinISR.
 	l.minISR = in.MinISR
+	l.substitutes = in.Substitutes
 	l.applyPartitionState(now, in.State, -1)
 	l.updatePeers(in.Peers)
 }

@@ -26,12 +26,31 @@ func TestLeaderProposesISRChanges(t *testing.T) {
 	all, two := brokerIDs{1, 2, 3}, brokerIDs{1, 2}
 	join := alterISRRequest(12, partition.Member{ID: 1, Epoch: 9}, partition.Member{ID: 2, Epoch: 7}, partition.Member{ID: 3, Epoch: 7})
 	joining := []any{fetchAckedUpTo(2, 1, 5), fetchAckedUpTo(3, 1, 5)}
+	inactive := metadataChange(leaderState(12, two, nil), Peer{ID: 2, Epoch: 7}, Peer{ID: 3, Epoch: 7})
+	substitute := modifiedCopy(inactive, func(m *MetadataChanged) { m.Substitutes = brokerIDs{3} })
 	tests := []struct {
 		name string
 		isr  brokerIDs
 		in   []any
 		want *AlterISR // the proposal after the last input
 	}{{
+		name: "a substitute joins if a member lags that MinISR needs",
+		isr:  two,
+		in:   []any{substitute, fetchAckedUpTo(2, 1, 5), appendAndFlush(10), 11 * s, fetchAckedUpTo(3, 1, 10)},
+		want: join,
+	}, {
+		name: "a substitute does not join while the lag is within the limit",
+		isr:  two,
+		in:   []any{substitute, fetchAckedUpTo(2, 1, 5), appendAndFlush(10), 9 * s, fetchAckedUpTo(3, 1, 10)},
+	}, {
+		name: "a substitute that lags too does not join",
+		isr:  two,
+		in:   []any{substitute, fetchAckedUpTo(2, 1, 5), fetchAckedUpTo(3, 1, 5), appendAndFlush(10), 11 * s, fetchAckedUpTo(3, 2, 5)},
+	}, {
+		name: "another inactive follower does not replace a lagging member",
+		isr:  two,
+		in:   []any{inactive, fetchAckedUpTo(2, 1, 5), appendAndFlush(10), 11 * s, fetchAckedUpTo(3, 1, 10)},
+	}, {
 		name: "lag within the limit causes no proposal",
 		isr:  all,
 		in:   []any{appendAndFlush(10), 10 * s, Tick{}},

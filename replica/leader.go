@@ -22,6 +22,8 @@ type LeaderConfig struct {
 	State     partition.State
 	Peers     []Peer // the other replicas
 
+	Substitutes []partition.BrokerID // see [Substitutes]; may be empty
+
 	Start, End, Flushed, HighWatermark log.Offset
 
 	Removed log.Offset // tombstones below this offset may be missing from the log
@@ -40,6 +42,8 @@ type Leader struct {
 
 	state  partition.State // the state with the highest partition epoch seen so far
 	minISR int
+
+	substitutes []partition.BrokerID // from the metadata; see [Substitutes]
 
 	logStart               log.Offset
 	tombstonesRemovedBelow log.Offset // tombstones below this offset may be missing
@@ -64,7 +68,7 @@ type Leader struct {
 func NewLeader(now time.Time, c LeaderConfig) *Leader {
 	l := &Leader{
 		id: c.ID, self: c.Self, selfEpoch: c.SelfEpoch, acksRequireFlush: c.Synced, maxLag: c.Lag, maxFetchLag: cmp.Or(c.Unfetched, c.Lag),
-		state: c.State, minISR: c.MinISR,
+		state: c.State, minISR: c.MinISR, substitutes: c.Substitutes,
 		logStart: c.Start, tombstonesRemovedBelow: c.Removed, logEnd: c.End, epochStartOffset: c.End,
 		flushedOffset: min(c.Flushed, c.End),
 		followers:     buildFollowerProgress(&c.State, c.Self, nil, c.End),

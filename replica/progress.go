@@ -111,10 +111,15 @@ func (l *Leader) recentlyCaughtUp(p *followerProgress, now time.Time) bool {
 	return !p.caughtUpAt.IsZero() && now.Sub(p.caughtUpAt) <= l.maxLag && (p.fetchOffset >= l.logEnd || now.Sub(p.fetchCaughtUpAt) <= l.maxFetchLag)
 }
 
-// eligibleForISR reports whether the follower is active and has sent a valid ack from the
-// incarnation that the metadata shows (KIP-903).
+// eligibleForISR reports whether the follower is active and has sent a valid ack.
 func (p *followerProgress) eligibleForISR() bool {
-	return p.brokerActive && p.hasFetched && p.ackedOffset != unknownOffset && p.brokerEpoch == p.registeredBrokerEpoch
+	return p.brokerActive && p.hasValidAck()
+}
+
+// hasValidAck reports whether the follower has sent an ack from the incarnation that the metadata
+// shows (KIP-903).
+func (p *followerProgress) hasValidAck() bool {
+	return p.hasFetched && p.ackedOffset != unknownOffset && p.brokerEpoch == p.registeredBrokerEpoch
 }
 
 // asISRMember returns the follower's entry for an ISR proposal. An existing ISR member that has not

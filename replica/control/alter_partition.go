@@ -40,7 +40,7 @@ func (r *alterPartitionHandler) respondOrPlanRecords(p *metadataPlan) any {
 	case p.changesPartition(r.req.ID) || p.isEntryFull() || slices.ContainsFunc(isr, p.changesBroker):
 		return nil
 	}
-	r.hasIneligibleMember = slices.ContainsFunc(r.req.ISR, func(m partition.Member) bool { return !eligibleForISR(p.controller.table, s, m) })
+	r.hasIneligibleMember = slices.ContainsFunc(r.req.ISR, func(m partition.Member) bool { return !eligibleForISR(p.controller.table, r.req.ID, s, m) })
 	if r.hasIneligibleMember {
 		p.bumpPartitionEpoch(r.req.ID, s)
 		return nil
@@ -106,10 +106,11 @@ func (r *alterPartitionHandler) validate(t *partition.Table) (*partition.State, 
 
 // eligibleForISR reports whether m may be in the ISR. Only a current member may be named without
 // its broker epoch, which the leader may not have learned yet.
-func eligibleForISR(t *partition.Table, s *partition.State, m partition.Member) bool {
+func eligibleForISR(t *partition.Table, id partition.ID, s *partition.State, m partition.Member) bool {
 	b, ok := t.Broker(m.ID)
-	if !ok || b.Fenced || (b.Stopping || b.Full) && !slices.Contains(s.ISR, m.ID) {
-		return false // a stopping or full broker may stay in an ISR but not join one
+	mayJoin := !b.Stopping && !b.Full || slices.Contains(replica.Substitutes(t, id), m.ID)
+	if !ok || b.Fenced || !mayJoin && !slices.Contains(s.ISR, m.ID) {
+		return false // a stopping or full broker may stay in an ISR, but only a substitute may join one
 	}
 	return b.Epoch == m.Epoch || m.Epoch == partition.UnknownBrokerEpoch && slices.Contains(s.ISR, m.ID)
 }

@@ -93,6 +93,13 @@ func TestBrokerWithFullDiskGivesUpLeadershipAndLeavesISR(t *testing.T) {
 		},
 		want: state{Replicas: brokerIDs(1, 2, 3), ISR: brokerIDs(1, 2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 3},
 	}, {
+		name: "full broker joins an ISR that depends on another full broker",
+		run: func(t *testing.T, k *cluster, id partition.ID) {
+			k.fillDisks(3, 2)
+			k.mustAlterISR(k.newAlterISRRequest(id, 1, 2, 3))
+		},
+		want: state{Replicas: brokerIDs(1, 2, 3), ISR: brokerIDs(1, 2, 3), Leader: 1, PartitionEpoch: 2},
+	}, {
 		name: "repeated disk report writes no entry",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			k.fillDisks(1)

@@ -224,6 +224,23 @@ func TestBrokerWithoutSpaceRejoinsAnISRThatNeedsIt(t *testing.T) {
 	})
 }
 
+// Broker 3 fills up first and leaves the ISRs, but keeps most of the handlers' space. Broker 1 then runs out of
+// space as a member that MinISR needs.
+func TestFullBrokerReplacesAnISRMemberWithoutSpace(t *testing.T) {
+	runSite(t, 3, func(s *site) {
+		takeSpace(s.T, s.cluster, 3, 7<<20)
+		takeSpace(s.T, s.cluster, 1, 6<<20)
+		require.ErrorContains(s, s.fill(100_000), "disk full")
+		info, err := s.client.Topic("results").Info(s.Context())
+		require.NoError(s, err)
+		require.Equal(s, []samsa.BrokerID{1, 2}, info.Partitions[0].ISR)
+		require.Greater(s, s.free(3), int64(3<<20))
+
+		s.cluster.Disk(1).Limit(s.cluster.Disk(1).Used() + 100<<10) // after a restart, broker 3 would be in the ISRs
+		s.requireDrains()
+	})
+}
+
 func TestHealthTellsWhetherHandlersStillHaveSpace(t *testing.T) {
 	runSite(t, 1, func(s *site) {
 		require.Error(s, s.fill(100_000))

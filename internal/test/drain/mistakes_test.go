@@ -43,6 +43,8 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModel$", Seeds: 30, Bug
 		Edits: overlay.Replace("replica/node/disk_space.go", "!m.diskSpace.InMargin()", "true")},
 	{Name: "a full broker never joins an ISR", Test: "Rejoins",
 		Edits: overlay.Replace("replica/node/disk_space.go", "m.status.SetNeeded(isNeeded)", "m.status.SetNeeded(isNeeded && false)")},
+	{Name: "a full broker replaces no lagging member", Test: "Replaces",
+		Edits: overlay.Replace("replica/isr.go", " || l.needsSubstitute(p, now)", "")},
 	{Name: "finished calls do not wait for the next transaction", Test: "Grow",
 		Edits: overlay.Replace("service/handle/outbox.go", "for !done() {", "for false {")},
 	{Name: "brokers do not report their space", Test: "Grow",

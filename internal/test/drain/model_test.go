@@ -44,10 +44,7 @@ func drawScenario(rng *rand.Rand) scenario {
 	if s.inMemory {
 		s.brokers = 1
 	}
-	// A smaller follower may have used part of the handlers' 4 MiB before it is needed. The rest does not always
-	// hold the copies that two styles make.
-	makesCopies := s.style == asProcess || s.style == delaysOutput
-	s.unequalDisks = s.brokers > 1 && maybe(2) && !makesCopies
+	s.unequalDisks = s.brokers > 1 && maybe(2)
 	if s.unequalDisks { // a burst reaches a smaller follower before its leader can know that it is full
 		s.senders = min(s.senders, maxBurstBytes/s.jobBytes)
 	}

@@ -209,7 +209,7 @@ func (c *Replica) Assign(now time.Time, a *replica.Assignment) bool {
 		return false
 	case replica.Update:
 		c.setPartitionState(a.State)
-		c.Step(now, replica.MetadataChanged{State: *a.State, MinISR: a.MinISR, Peers: a.Peers})
+		c.Step(now, replica.MetadataChanged{State: *a.State, MinISR: a.MinISR, Peers: a.Peers, Substitutes: a.Substitutes})
 		if c.Follower != nil && c.Follower.Failed() == nil {
 			c.Stuck.Store(false) // the replica has left the ISR and the ELR and can fetch again
 		}
@@ -254,7 +254,7 @@ func (c *Replica) becomeLeader(now time.Time, a *replica.Assignment) {
 	c.Leader = replica.NewLeader(now, replica.LeaderConfig{
 		ID: c.ID, Self: c.cfg.Self, SelfEpoch: a.Self, MinISR: a.MinISR,
 		Synced: c.durability() == partition.Synced, Lag: c.cfg.Lag, Unfetched: c.cfg.Unfetched,
-		State: *a.State, Peers: a.Peers,
+		State: *a.State, Peers: a.Peers, Substitutes: a.Substitutes,
 		Start: c.Log.Start(), Removed: c.Log.RemovedBelow(), End: c.Log.End(), Flushed: c.Log.Flushed(),
 		HighWatermark: c.initialHighWatermark(),
 	})
