@@ -195,12 +195,12 @@ func (m *classicModel) newClient(i int) *modelClient {
 // reload replaces the coordinator. It loads the records in random order, as compaction allows.
 func (m *classicModel) reload() {
 	previous := m.coordinator
-	m.coordinator = NewCoordinator("g", Config{})
+	m.coordinator = newCoordinator("g", Config{})
 	m.meter = attachMeter(m.coordinator, limits.Unlimited)
 	keys := slices.Sorted(maps.Keys(m.log))
 	m.random.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 	for _, key := range keys {
-		_, rec, err := DecodeRecord([]byte(key), m.log[key])
+		_, rec, err := decodeRecord([]byte(key), m.log[key])
 		if err != nil {
 			m.fail("%v", err)
 		}

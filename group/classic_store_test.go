@@ -33,7 +33,7 @@ func TestClassicRecordsMatchGoldenFile(t *testing.T) {
 	for _, rec := range records {
 		key, value := EncodeRecord("g", rec)
 		fmt.Fprintf(&encoded, "%x:%x\n", key, value)
-		group, decoded, err := DecodeRecord(key, value)
+		group, decoded, err := decodeRecord(key, value)
 		require.NoError(t, err)
 		require.Equal(t, "g", group)
 		require.Equal(t, rec, decoded)

@@ -21,7 +21,7 @@ type classicFixture struct {
 }
 
 func newClassicFixture(t *testing.T, translatable bool) *classicFixture {
-	f := &classicFixture{Coordinator: NewCoordinator("g", Config{}), t: t}
+	f := &classicFixture{Coordinator: newCoordinator("g", Config{}), t: t}
 	f.send(classic.Request{Op: classic.Join, NewID: "m", ProtocolType: consumerProtocolType, Member: classic.Member{
 		Identity: classic.Identity{Instance: "i"}, SessionMs: 10_000, RebalanceMs: 10_000, Protocols: []classic.Protocol{{Name: "p"}},
 		Subscription: classic.Subscription{Topics: []string{"a"}, Translatable: translatable},
@@ -58,7 +58,7 @@ func (f *classicFixture) joinAsConsumer(instance string) HeartbeatResponse {
 
 // reload replaces the coordinator. One of an earlier release skips the classic records.
 func (f *classicFixture) reload(earlierRelease bool) {
-	f.Coordinator = NewCoordinator("g", Config{})
+	f.Coordinator = newCoordinator("g", Config{})
 	for _, rec := range f.records {
 		if key, _ := EncodeRecord("g", rec); !earlierRelease || key[1] < recordKindClassicGroup {
 			f.Load(rec)
@@ -107,7 +107,7 @@ func TestClassicAssignmentFollowsRecreatedTopic(t *testing.T) {
 func TestStoredProxyOfAllClientsIsDroppedAtLoad(t *testing.T) {
 	proxyID := strings.Repeat("A", 26) + "-" + strings.Repeat("B", 26)
 	for id, want := range map[string]int{proxyID: 0, "an application's consumer": 1} {
-		f := &classicFixture{Coordinator: NewCoordinator("g", Config{}), t: t}
+		f := &classicFixture{Coordinator: newCoordinator("g", Config{}), t: t}
 		join := HeartbeatRequest{Group: "g", Member: id, Instance: storedProxyInstanceID, Sequence: 1, Topics: []string{"a"}}
 		f.step(Heartbeat{Token: 1, Request: join, Topics: modelTopics})
 		require.Len(t, f.Info().Members, 1)

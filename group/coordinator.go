@@ -207,8 +207,8 @@ type Coordinator struct {
 	topicNames map[partition.UUID]string // from this step's namedCommit
 }
 
-// NewCoordinator returns a coordinator for a group that has no records yet.
-func NewCoordinator(group string, cfg Config) *Coordinator {
+// newCoordinator returns a coordinator for a group that has no records yet.
+func newCoordinator(group string, cfg Config) *Coordinator {
 	return &Coordinator{
 		cfg: cfg.withDefaults(), group: group,
 		members: map[string]*member{}, memberIDByPartition: map[partition.ID]string{},

@@ -32,7 +32,7 @@ type coordinatorDriver struct {
 
 func newCoordinatorDriver(t *testing.T) *coordinatorDriver {
 	return &coordinatorDriver{
-		t: t, coordinator: NewCoordinator("g", Config{}), now: time.Unix(1_700_000_000, 0),
+		t: t, coordinator: newCoordinator("g", Config{}), now: time.Unix(1_700_000_000, 0),
 		topics:           []Topic{{"a", partition.UUID{1}, 4}, {"b", partition.UUID{2}, 2}},
 		sequenceByMember: map[string]int64{}, responses: map[uint64]string{},
 	}
@@ -142,7 +142,7 @@ func (s *coordinatorDriver) commit(member string, epoch MemberEpoch, ids string)
 
 // reloadCoordinator replaces the coordinator with a new one that is loaded from the records.
 func (s *coordinatorDriver) reloadCoordinator() {
-	s.coordinator = NewCoordinator("g", Config{})
+	s.coordinator = newCoordinator("g", Config{})
 	for _, rec := range s.records {
 		s.coordinator.Load(rec)
 	}

@@ -83,7 +83,7 @@ func TestGroupCreationOffsetSurvivesRejoinAndReload(t *testing.T) {
 // In the fake metadata, partition n was created at metadata offset 10+n.
 func TestOffsetFetchFlagsPartitionsCreatedAfterGroup(t *testing.T) {
 	s := NewService(ServiceConfig{}, nil, singleTopicMetadata)
-	c := NewCoordinator("g", Config{})
+	c := newCoordinator("g", Config{})
 	fetch := func(ids ...partition.ID) offsets.FetchResponse {
 		return s.markPartitionsCreatedAfterGroup(c, c.Fetch(offsets.FetchRequest{MemberEpoch: offsets.NoMember, Partitions: ids}))
 	}

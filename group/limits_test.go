@@ -54,7 +54,7 @@ func TestCoordinatorBeyondLimitsRefusesOnlyGrowth(t *testing.T) {
 			refusal, now := "", time.Unix(1, 0)
 			meter := limits.NewMeter(limits.Amounts{limits.CommitBytes: 2000}, func(k limits.Kind, _ int64) { refusal = k.String() })
 			new(meter.NewAccount()).Set(limits.Amounts{limits.Groups: 99, limits.Members: 99, limits.Offsets: 99})
-			c := NewCoordinator("g", Config{})
+			c := newCoordinator("g", Config{})
 			c.Load(MemberRecord{Member: "host", Home: Home{Broker: 1}})
 			c.Load(CommitRecord{Commit: &offsets.Commit{}})
 			c.Step(now, join("m", "i", "a"))
@@ -123,7 +123,7 @@ func joinWithTopic(c *Coordinator, home Home, partitions int) HeartbeatResponse 
 
 func TestNewPartitionsAreAssignedOnceTheyFitLimit(t *testing.T) {
 	for home, want := range map[Home]int{{}: 2, {Broker: 1}: 1000} {
-		c := NewCoordinator("g", Config{})
+		c := newCoordinator("g", Config{})
 		others := attachMeter(c, 100).NewAccount()
 		joinWithTopic(c, home, 2)
 		others.Set(limits.Amounts{limits.Members: 90})
@@ -137,13 +137,13 @@ func TestNewPartitionsAreAssignedOnceTheyFitLimit(t *testing.T) {
 }
 
 func TestAdmittedMemberGetsAllPartitions(t *testing.T) {
-	c := NewCoordinator("g", Config{})
+	c := newCoordinator("g", Config{})
 	attachMeter(c, 50)
 	require.Len(t, joinWithTopic(c, Home{}, 1000).Assignment.Partitions, 1000)
 }
 
 func TestRunningConsumerCommitsItsPartitionsFarAboveLimit(t *testing.T) {
-	c := NewCoordinator("g", Config{})
+	c := newCoordinator("g", Config{})
 	new(attachMeter(c, 1000).NewAccount()).Set(limits.Amounts{limits.Offsets: 9000})
 	c.Load(CommitRecord{Commit: &offsets.Commit{}})
 	r := offsets.CommitRequest{
@@ -155,7 +155,7 @@ func TestRunningConsumerCommitsItsPartitionsFarAboveLimit(t *testing.T) {
 }
 
 func TestLimitPriorityIsEstablishedWithACommitOrAReplacement(t *testing.T) {
-	c := NewCoordinator("g", Config{})
+	c := newCoordinator("g", Config{})
 	require.Equal(t, limits.Ordinary, c.priority(limits.Members, Home{}, false))
 	require.Equal(t, limits.Established, c.priority(limits.Members, Home{}, true))
 	c.Load(CommitRecord{Commit: &offsets.Commit{}})

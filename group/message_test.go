@@ -82,7 +82,7 @@ func sampleRecordsOfEveryKind() []Record {
 func TestRecordsRoundTrip(t *testing.T) {
 	for _, rec := range sampleRecordsOfEveryKind() {
 		key, value := EncodeRecord("grp", rec)
-		group, got, err := DecodeRecord(key, value)
+		group, got, err := decodeRecord(key, value)
 		require.NoError(t, err)
 		require.Equal(t, "grp", group)
 		require.Equal(t, rec, got)
@@ -90,18 +90,18 @@ func TestRecordsRoundTrip(t *testing.T) {
 }
 
 func TestDecodeRecordSkipsUnknownKindsAndRejectsNewerVersions(t *testing.T) {
-	_, rec, err := DecodeRecord([]byte{0, 99, 1, 2, 3}, []byte{9})
+	_, rec, err := decodeRecord([]byte{0, 99, 1, 2, 3}, []byte{9})
 	require.NoError(t, err)
 	require.Nil(t, rec)
-	_, rec, err = DecodeRecord(barrierRecord(0).Key, nil)
+	_, rec, err = decodeRecord(barrierRecord(0).Key, nil)
 	require.NoError(t, err)
 	require.Nil(t, rec)
 	key, value := EncodeRecord("g", EpochRecord{Epoch: 1})
-	_, _, err = DecodeRecord(key, append([]byte{0, 2}, value[2:]...))
+	_, _, err = decodeRecord(key, append([]byte{0, 2}, value[2:]...))
 	require.ErrorIs(t, err, ErrRecord)
-	_, _, err = DecodeRecord(key, append(value, 0))
+	_, _, err = decodeRecord(key, append(value, 0))
 	require.ErrorIs(t, err, ErrRecord)
-	_, _, err = DecodeRecord(key[:3], value)
+	_, _, err = decodeRecord(key[:3], value)
 	require.ErrorIs(t, err, ErrRecord)
 }
 
@@ -111,15 +111,15 @@ func FuzzRecord(f *testing.F) {
 		f.Add(key, value)
 	}
 	f.Fuzz(func(t *testing.T, key, value []byte) {
-		group, rec, err := DecodeRecord(key, value)
+		group, rec, err := decodeRecord(key, value)
 		if err != nil || rec == nil {
 			return
 		}
 		key, value = EncodeRecord(group, rec)
-		_, again, err := DecodeRecord(key, value)
+		_, again, err := decodeRecord(key, value)
 		require.NoError(t, err)
 		require.True(t, reflect.DeepEqual(rec, again), "%+v, %+v", rec, again)
-		NewCoordinator(group, Config{}).Load(rec)
+		newCoordinator(group, Config{}).Load(rec)
 	})
 }
 

@@ -81,9 +81,9 @@ func encodeBatch(group string, records []Record, timestamp int64) []log.Record {
 	return batch
 }
 
-// DecodeRecord decodes a record of any group. For a record kind that this release does not know, it
+// decodeRecord decodes a record of any group. For a record kind that this release does not know, it
 // returns a nil record and no error.
-func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
+func decodeRecord(key, value []byte) (group string, rec Record, err error) {
 	if len(key) < 2 {
 		return "", nil, fmt.Errorf("%w: key of %d bytes", ErrRecord, len(key))
 	}
@@ -213,7 +213,7 @@ func readValueVersion(r *wire.Reader, kind int16) (int16, error) {
 	return v, nil
 }
 
-// barrierRecord returns a record without content, which DecodeRecord skips.
+// barrierRecord returns a record without content, which decodeRecord skips.
 func barrierRecord(timestamp int64) log.Record {
 	return log.Record{Timestamp: timestamp, Key: encodeKey(recordKindBarrier, "", "")}
 }

@@ -82,7 +82,7 @@ func TestRecordEncodingMatchesGoldenBytes(t *testing.T) {
 	pinned := map[reflect.Type]bool{}
 	for _, g := range goldenRecords {
 		key, value := unhex(t, g.key), unhex(t, g.value)
-		group, rec, err := DecodeRecord(key, value)
+		group, rec, err := decodeRecord(key, value)
 		require.NoError(t, err, "%T", g.rec)
 		require.Equal(t, "g", group)
 		require.Equal(t, g.rec, rec)

@@ -187,7 +187,7 @@ func (s *Service) loadCoordinators(ctx context.Context) (*coordinatorTerm, error
 		if name, ok := txn.NameOfRecord(r.Key); ok && s.cfg.Transactions != nil {
 			return t.transactions.Load(name, r)
 		}
-		group, rec, err := DecodeRecord(r.Key, r.Value)
+		group, rec, err := decodeRecord(r.Key, r.Value)
 		if err == nil && rec != nil {
 			t.coordinator(s.cfg.Config, group, true).Load(rec)
 			t.trackMember(group, rec)
@@ -316,7 +316,7 @@ func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.Fet
 		}
 		c := t.coordinator(s.cfg.Config, r.Group, false)
 		if c == nil {
-			c = NewCoordinator(r.Group, s.cfg.Config)
+			c = newCoordinator(r.Group, s.cfg.Config)
 		}
 		resp := s.markPartitionsCreatedAfterGroup(c, c.Fetch(r))
 		resp.Created = s.creationOffsets(r.CreationOf)

@@ -96,7 +96,7 @@ func (s *Service) logMembersBlockingRebalance(group string, waiting []Waiting) {
 func (t *coordinatorTerm) coordinator(cfg Config, name string, create bool) *Coordinator {
 	c := t.groups[name]
 	if c == nil && create {
-		c = NewCoordinator(name, cfg)
+		c = newCoordinator(name, cfg)
 		c.usage.account = t.meter.NewAccount()
 		t.groups[name] = c
 		t.hasNewGroups = true

@@ -276,7 +276,7 @@ func TestResumedMemberSessionKeepsItsPartitions(t *testing.T) {
 
 func TestConstructorsCopyTheirConfiguration(t *testing.T) {
 	topics, assignors := []string{"a"}, map[string]Assignor{"own": Range{}}
-	s, c := NewSession(SessionConfig{Topics: topics}), NewCoordinator("g", Config{Assignors: assignors})
+	s, c := NewSession(SessionConfig{Topics: topics}), newCoordinator("g", Config{Assignors: assignors})
 	clear(topics)
 	clear(assignors)
 	require.Equal(t, []string{"a"}, s.cfg.Topics)

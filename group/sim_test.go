@@ -144,11 +144,11 @@ func newSim(t testing.TB, seed uint64) *sim {
 
 func (m *sim) startCoordinator() {
 	m.coordinatorTerm++
-	c := NewCoordinator("g", Config{})
+	c := newCoordinator("g", Config{})
 	m.meter = attachMeter(c, limits.Unlimited)
 	for _, batch := range m.log[:m.committedBatches] {
 		for _, r := range batch {
-			group, rec, err := DecodeRecord(r.Key, r.Value)
+			group, rec, err := decodeRecord(r.Key, r.Value)
 			require.NoError(m.t, err)
 			require.Equal(m.t, "g", group)
 			c.Load(rec)
@@ -564,10 +564,10 @@ func (m *sim) checkConverged() {
 		require.Equal(m.t, got.currentAssignment.Epoch, x.session.Epoch(), "I29: %s", x.id)
 	}
 	require.Len(m.t, m.coordinator.memberIDs, live)
-	reloaded := NewCoordinator("g", Config{})
+	reloaded := newCoordinator("g", Config{})
 	for _, batch := range m.log {
 		for _, r := range batch {
-			_, rec, err := DecodeRecord(r.Key, r.Value)
+			_, rec, err := decodeRecord(r.Key, r.Value)
 			require.NoError(m.t, err)
 			reloaded.Load(rec)
 		}

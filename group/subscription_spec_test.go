@@ -84,7 +84,7 @@ func TestSubscriptionSpecRecordsMatchGoldenFile(t *testing.T) {
 	for _, rec := range []subscriptionSpecRecord{{EpochRecord{Epoch: 3, Changed: 4}, subscriptionSpec{[]string{"a*"}, 5, []namedTopic{{"b", [16]byte{6}}}}}, {}} {
 		key, value := EncodeRecord("g", rec)
 		fmt.Fprintf(&encoded, "%x:%x\n", key, value)
-		_, decoded, err := DecodeRecord(key, value)
+		_, decoded, err := decodeRecord(key, value)
 		require.NoError(t, err)
 		require.Equal(t, rec, decoded)
 	}

@@ -183,7 +183,7 @@ func TestTransactionRecordMatchesGoldenBytes(t *testing.T) {
 	require.Equal(t, unhex(t, key), gotKey)
 	require.Equal(t, unhex(t, "0001 0000000000000002 01 01 01000000000000000000000000000000 00000003 0000000000000004 00000005 01 6d"), value)
 	for _, rec := range []transactionRecord{open, {producer: 9, serial: 2, member: "m", sequence: 3}, {producer: 9, gone: true}} {
-		group, got, err := DecodeRecord(EncodeRecord("g", rec))
+		group, got, err := decodeRecord(EncodeRecord("g", rec))
 		require.NoError(t, err)
 		require.Equal(t, "g", group)
 		require.Equal(t, rec, got)

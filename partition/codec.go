@@ -221,19 +221,19 @@ func DecodeRecords(b []byte) ([]Record, error) {
 func (d *decoder) readRecord(kind uint8) (Record, bool) {
 	switch kind {
 	case typeRegisterBroker:
-		return RegisterBroker{Broker: DecodeBroker(&d.Reader), Suspect: decodeList(d, maxListLength, minEncodedIDSize, DecodeID)}, true
+		return RegisterBroker{Broker: decodeBroker(&d.Reader), Suspect: decodeList(d, maxListLength, minEncodedIDSize, DecodeID)}, true
 	case typeChangeBroker:
 		r := ChangeBroker{ID: BrokerID(d.Int32()), Epoch: BrokerEpoch(d.Int64()), Fenced: d.Bool()}
 		r.Stopping, r.Full = readBrokerStatusFlags(&d.Reader)
 		return r, true
 	case typeCreateTopic, typeCreateTopicWithKeyHash:
 		d.readKeyHash(kind == typeCreateTopicWithKeyHash)
-		return CreateTopic{Topic: d.readTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)}, true
+		return CreateTopic{Topic: d.readTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)}, true
 	case typeChangeTopic, typeChangeTopicWithKeyHash:
 		d.readKeyHash(kind == typeChangeTopicWithKeyHash)
 		return ChangeTopic{Topic: d.ID(), Expect: d.readTopicConfig(), Config: d.readTopicConfig()}, true
 	case typeCreateTopicExtended:
-		r := CreateTopic{Topic: d.readTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)}
+		r := CreateTopic{Topic: d.readTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)}
 		d.readExtensionFields(&r.Topic.Config)
 		return r, true
 	case typeChangeTopicExtended:
@@ -241,7 +241,7 @@ func (d *decoder) readRecord(kind uint8) (Record, bool) {
 		d.readExtensionFields(&r.Expect, &r.Config)
 		return r, true
 	case typeCreateTopicComplete:
-		return CreateTopic{Topic: d.readCompleteTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)}, true
+		return CreateTopic{Topic: d.readCompleteTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)}, true
 	case typeChangeTopicComplete:
 		r := d.readCompleteChangeTopic()
 		if !r.needsCompleteEncoding() {
@@ -249,20 +249,20 @@ func (d *decoder) readRecord(kind uint8) (Record, bool) {
 		}
 		return r, true
 	case typeCreateTopicWithKeyHistory:
-		return CreateTopic{Topic: d.readTopicWithKeyHistory(), Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)}, true
+		return CreateTopic{Topic: d.readTopicWithKeyHistory(), Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)}, true
 	case typeChangeTopicWithKeyHistory:
 		return d.readChangeTopicWithKeyHistory(), true
 	case typeChangePartition:
 		return ChangePartition{
 			ID: DecodeID(&d.Reader), State: DecodeState(&d.Reader),
-			Members: decodeList(d, maxReplicaListLength, minEncodedMemberSize, DecodeMember),
+			Members: decodeList(d, maxReplicaListLength, minEncodedMemberSize, decodeMember),
 		}, true
 	case typeDeleteTopic:
 		return DeleteTopic{Topic: d.ID()}, true
 	case typeAddPartitions:
 		return AddPartitions{
 			Topic: d.ID(), Expect: d.readInt(), Partitions: d.readPartitionStates(),
-			Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember),
+			Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember),
 		}, true
 	case typeSetLevel:
 		return SetLevel{Level: d.readMetadataLevel()}, true
@@ -285,7 +285,7 @@ func (d *decoder) readRecord(kind uint8) (Record, bool) {
 	case typeConfirmDeletions:
 		return ConfirmDeletions{BrokerID(d.Int32()), d.readOffset()}, true
 	case typeBeginOutage:
-		return BeginOutage{DecodeMember(&d.Reader)}, true
+		return BeginOutage{decodeMember(&d.Reader)}, true
 	case typeEndOutages:
 		return EndOutages{BrokerID(d.Int32())}, true
 	case typeChangeACLs:
@@ -323,8 +323,8 @@ func (m Member) Encode(w *wire.Writer) {
 	w.Int64(int64(m.Epoch))
 }
 
-// DecodeMember reads a [Member] from r.
-func DecodeMember(r *wire.Reader) Member {
+// decodeMember reads a [Member] from r.
+func decodeMember(r *wire.Reader) Member {
 	return Member{ID: BrokerID(r.Int32()), Epoch: BrokerEpoch(r.Int64())}
 }
 
@@ -389,8 +389,8 @@ func (b Broker) Encode(w *wire.Writer) {
 	w.Bool(b.VoterOnly)
 }
 
-// DecodeBroker reads a [Broker] from r.
-func DecodeBroker(r *wire.Reader) Broker {
+// decodeBroker reads a [Broker] from r.
+func decodeBroker(r *wire.Reader) Broker {
 	b := Broker{
 		ID:          BrokerID(r.Int32()),
 		Epoch:       BrokerEpoch(r.Int64()),

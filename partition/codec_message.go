@@ -467,7 +467,7 @@ func (m *Image) Encode(w *wire.Writer) {
 func DecodeImage(b []byte) (Image, error) {
 	d := newDecoder(b)
 	m := Image{Cluster: d.ID(), Offset: d.readOffset(), Controller: d.readBrokerID(), Voters: decodeBrokerIDs(&d.Reader)}
-	m.Brokers = decodeList(d, maxListLength, minEncodedBrokerSize, DecodeBroker)
+	m.Brokers = decodeList(d, maxListLength, minEncodedBrokerSize, decodeBroker)
 	d.keyHash = XXHash64 // field 2 lists the topics that have another
 	m.Topics = decodeList(d, maxListLength, minEncodedTopicSize, func(*wire.Reader) Topic { return d.readTopic() })
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {

@@ -279,7 +279,7 @@ func TestBrokerStatusFlagsEncodeInOneByte(t *testing.T) {
 		var w wire.Writer
 		broker := Broker{ID: 1, Stopping: r.Stopping, Full: r.Full, VoterOnly: true}
 		broker.Encode(&w)
-		require.Equal(t, broker, DecodeBroker(wire.NewReader(w.Bytes())))
+		require.Equal(t, broker, decodeBroker(wire.NewReader(w.Bytes())))
 	}
 	b := EncodeRecords([]Record{ChangeBroker{ID: 1}})
 	b[len(b)-1] = 4

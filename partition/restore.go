@@ -70,7 +70,7 @@ func (r RestoreTopic) encode(w *wire.Writer) {
 
 func (d *decoder) readRestoreTopic() (r RestoreTopic) {
 	r.Topic = d.readTopicAndAdditions()
-	r.Members = decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)
+	r.Members = decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)
 	r.Mark = d.String(MaxRestoreMark)
 	return r
 }

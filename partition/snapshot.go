@@ -169,7 +169,7 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 		}
 		switch kind {
 		case snapshotTypeBroker:
-			im.Brokers = append(im.Brokers, DecodeBroker(&d.Reader))
+			im.Brokers = append(im.Brokers, decodeBroker(&d.Reader))
 		case snapshotTypeTopic, snapshotTypeTopicWithKeyHash:
 			d.readKeyHash(kind == snapshotTypeTopicWithKeyHash)
 			im.Topics = append(im.Topics, d.readTopic())

@@ -159,15 +159,15 @@ func (v *FetchVerdict) Answer(id partition.ID) FetchAnswer {
 	}
 }
 
-// TombstonesGone reports whether a follower that fetches at offset from could miss tombstones.
+// tombstonesGone reports whether a follower that fetches at offset from could miss tombstones.
 // Tombstones may be missing below removed in the leader's log, and below seen in the follower's.
-func TombstonesGone(from, seen, removed log.Offset) bool {
+func tombstonesGone(from, seen, removed log.Offset) bool {
 	return from < removed && seen < removed
 }
 
-// Readable returns OK, or the reason why a consumer may not read a leader's log at offset from.
+// readable returns OK, or the reason why a consumer may not read a leader's log at offset from.
 // high is the high watermark, and begin is the log end at the start of the leader epoch.
-func Readable(from, start, high, end, begin log.Offset) partition.Code {
+func readable(from, start, high, end, begin log.Offset) partition.Code {
 	switch {
 	case from < start, from > end:
 		return partition.OutOfRange

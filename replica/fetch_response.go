@@ -99,7 +99,7 @@ func ResumeIncrementalFetch(req *FetchPartition, p *Delayed) Served {
 // end at the start of the leader epoch.
 func ServeRead(req *partition.ReadPartition, now View, begin log.Offset) Served {
 	s := Served{From: req.From, Max: int(req.MaxBytes), Undecided: now.Undecided, Answer: FetchAnswer{
-		ID: req.ID, Code: Readable(req.From, now.reportedLogStart(), now.High, now.End, begin),
+		ID: req.ID, Code: readable(req.From, now.reportedLogStart(), now.High, now.End, begin),
 		HighWatermark: now.High, Start: now.reportedLogStart(), End: now.End,
 	}}
 	s.Read = s.Answer.Code == partition.OK
@@ -165,7 +165,7 @@ func (q *Serving) Take(s *Served, n int, leads bool, removed log.Offset) bool {
 	case !leads:
 		q.Fail(s, partition.NotLeader)
 		return false
-	case q.isFollowerFetch() && TombstonesGone(s.From, s.Removed, removed):
+	case q.isFollowerFetch() && tombstonesGone(s.From, s.Removed, removed):
 		s.Answer.Removed = removed
 		q.Fail(s, partition.SnapshotRequired)
 		return false

@@ -81,7 +81,7 @@ func (l *Leader) checkDivergence(v *FetchVerdict, in Fetched) {
 	switch {
 	case fetch < l.logStart:
 		v.Code = partition.OutOfRange
-	case TombstonesGone(fetch, in.Partition.Removed, l.tombstonesRemovedBelow):
+	case tombstonesGone(fetch, in.Partition.Removed, l.tombstonesRemovedBelow):
 		// The follower may hold records whose tombstones were compacted away before it saw them.
 		v.Code = partition.SnapshotRequired
 	case last == log.NoEpoch:

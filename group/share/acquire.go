@@ -34,8 +34,8 @@ type Quota struct {
 	turnUsed bool // a partition has used its turn; see rule S10
 }
 
-// Exhausted reports whether the response is full.
-func (q *Quota) Exhausted() bool { return q.Records <= 0 || q.taken > 0 && q.Bytes <= 0 }
+// exhausted reports whether the response is full.
+func (q *Quota) exhausted() bool { return q.Records <= 0 || q.taken > 0 && q.Bytes <= 0 }
 
 // hasRoom reports whether a new record may be leased.
 func (p *sharePartition) hasRoom(maxLocks int) bool {
@@ -75,7 +75,7 @@ func (a *acquisition) run(o Offer) []Range {
 	a.stateBytes = a.worstCaseBytes() - runBytes(a.finishedTail())
 	defer a.noteSetSize(len(a.records))
 	for _, b := range o.Batches {
-		if a.quota.Exhausted() || a.quota.taken > 0 && b.Bytes > a.quota.Bytes {
+		if a.quota.exhausted() || a.quota.taken > 0 && b.Bytes > a.quota.Bytes {
 			return a.acquired
 		}
 		before := a.quota.taken

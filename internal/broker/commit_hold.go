@@ -17,8 +17,8 @@ func authorizeHoldCommits(_ context.Context, a *authorizer, req txn.HoldRequest)
 	return allowOrReject(code, txn.HoldResponse{Code: code})
 }
 
-// HoldCommits begins or ends a backup's hold on the commit verdicts in one partition of the offsets topic.
-func (c *Coordinators) HoldCommits(ctx context.Context, req txn.HoldRequest) txn.HoldResponse {
+// holdCommits begins or ends a backup's hold on the commit verdicts in one partition of the offsets topic.
+func (c *Coordinators) holdCommits(ctx context.Context, req txn.HoldRequest) txn.HoldResponse {
 	c.mu.Lock()
 	k := c.services[req.Partition]
 	c.mu.Unlock()

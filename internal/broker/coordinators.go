@@ -141,8 +141,8 @@ func (c *Coordinators) Close() {
 	c.shareGroups.Wait()
 }
 
-// IsCoordinatorFor reports whether this broker is currently the coordinator of a group.
-func (c *Coordinators) IsCoordinatorFor(name string) bool {
+// isCoordinatorFor reports whether this broker is currently the coordinator of a group.
+func (c *Coordinators) isCoordinatorFor(name string) bool {
 	return c.serviceForGroup(name) != c.notCoordinatorService
 }
 
@@ -220,8 +220,8 @@ func (c *Coordinators) Commit(ctx context.Context, req offsets.CommitRequest) of
 	return c.serviceForGroup(req.Group).Commit(ctx, req)
 }
 
-// CommitRestored commits the offsets of a restore for a group.
-func (c *Coordinators) CommitRestored(ctx context.Context, req offsets.RestoreRequest) offsets.CommitResponse {
+// commitRestored commits the offsets of a restore for a group.
+func (c *Coordinators) commitRestored(ctx context.Context, req offsets.RestoreRequest) offsets.CommitResponse {
 	return c.serviceForGroup(req.Group).CommitRestored(ctx, req)
 }
 

@@ -29,7 +29,7 @@ func newReaderSearch(groups *Coordinators) *readerSearch {
 
 // handle returns only a code for a failure, because the text may name a hidden group.
 func (s *readerSearch) handle(ctx context.Context, req protocol.OtherReadersRequest) protocol.OtherReadersResponse {
-	if !s.groups.IsCoordinatorFor(req.Group) { // a broker that only votes lacks the application's Config.Authorize
+	if !s.groups.isCoordinatorFor(req.Group) { // a broker that only votes lacks the application's Config.Authorize
 		return protocol.OtherReadersResponse{Code: partition.NotCoordinator}
 	}
 	select {

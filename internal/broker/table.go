@@ -72,7 +72,7 @@ func (s *Server) allRoutes() []requestRoute {
 
 		newRoute(protocol.RestoreTopic, authorizeClusterChange, s.handleRestoreTopic),
 		newRouteWithData(protocol.Load, authorizeLoad, s.handleLoad),
-		newRoute(protocol.CommitRestored, authorizeCommitRestored, groups.CommitRestored),
+		newRoute(protocol.CommitRestored, authorizeCommitRestored, groups.commitRestored),
 		newControllerRoute(s, protocol.FinishRestore, authorizeClusterChange),
 
 		newRoute(protocol.InitTransactions, authorizeInitTransactions, s.handleInitTransactions),
@@ -81,7 +81,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.EndTransaction, authorizeEndTransaction, groups.EndTransaction),
 		newRoute(protocol.ListTransactions, authorizeListTransactions, groups.ListTransactions).withResponseFilter(filterTransactions),
 		newRoute(protocol.AbortTransaction, authorizeAbortTransaction, groups.AbortTransaction),
-		newRoute(protocol.HoldCommits, authorizeHoldCommits, groups.HoldCommits),
+		newRoute(protocol.HoldCommits, authorizeHoldCommits, groups.holdCommits),
 
 		// Server.Handle refuses these from clients.
 		newControllerRoute(s, protocol.EnableTransactions, allowAnyone),

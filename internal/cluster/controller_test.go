@@ -19,7 +19,7 @@ func TestAwaitLeadersFailsForDeletedTopic(t *testing.T) {
 		defer r.Close()
 		id := partition.UUID{1}
 		waited := make(chan error, 1)
-		go func() { waited <- r.TopicAdmin().AwaitLeaders(t.Context(), id, 5) }()
+		go func() { waited <- r.TopicAdmin().awaitLeaders(t.Context(), id, 5) }()
 		_, err := v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 4}, nil) // older than the topic's creation
 		require.NoError(t, err)
 		synctest.Wait()

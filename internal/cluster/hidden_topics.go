@@ -100,7 +100,7 @@ func (r *Router) WatchRevocation() func(error) bool {
 		if !errors.Is(err, partition.Denied) {
 			return false
 		}
-		r.SyncMetadataBestEffort()
+		r.syncMetadataBestEffort()
 		image := r.Image()
 		changed := r.visibility().everEnforced && image.ACLsChangedAt != initial
 		if !image.ACLsEnforced {
@@ -149,7 +149,7 @@ func (r *Router) ReadDenial(ctx context.Context, topic string) error {
 	if r.visibility().hidden == nil {
 		return nil
 	}
-	if _, err := r.FindFor(ctx, topic, acl.Read); !errors.Is(err, partition.UnknownTopic) {
+	if _, err := r.findFor(ctx, topic, acl.Read); !errors.Is(err, partition.UnknownTopic) {
 		return err
 	}
 	return nil

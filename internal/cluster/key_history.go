@@ -49,7 +49,7 @@ func (s Scanner) History(ctx context.Context, topic string, key []byte, from log
 
 // partitionOfKey returns the partition that has the history of a key.
 func (kc KeyClient) partitionOfKey(ctx context.Context, topic string, key []byte) (partition.ID, error) {
-	t, err := kc.router.FindFor(ctx, topic, acl.Read)
+	t, err := kc.router.findFor(ctx, topic, acl.Read)
 	switch {
 	case err != nil:
 	case !t.Config.KeyHistory:

@@ -65,7 +65,7 @@ type outage struct {
 // because of it. Call Explain when the call gives up, and not for each attempt, so that it never
 // reports an outage that has ended.
 func (r *Router) Explain(ctx context.Context, err error, deps Dependencies) error {
-	if !HasGivenUp(ctx, err) || r.ctx.Err() != nil {
+	if !hasGivenUp(ctx, err) || r.ctx.Err() != nil {
 		return err
 	}
 	if o, found := r.firstOutage(deps); found {
@@ -77,8 +77,8 @@ func (r *Router) Explain(ctx context.Context, err error, deps Dependencies) erro
 	return err
 }
 
-// HasGivenUp reports whether err comes from the end of a context or of a timeout.
-func HasGivenUp(ctx context.Context, err error) bool {
+// hasGivenUp reports whether err comes from the end of a context or of a timeout.
+func hasGivenUp(ctx context.Context, err error) bool {
 	switch {
 	case err == nil:
 		return false
@@ -227,7 +227,7 @@ func (a *lastAttempt) record(ctx context.Context, code partition.Code, err error
 // explainRetries is like [Router.Explain], but falls back on the last response if there is no outage.
 func (r *Router) explainRetries(ctx context.Context, err error, deps Dependencies, last lastAttempt) error {
 	explained := r.Explain(ctx, err, deps)
-	if explained != err || last.failure == nil || !HasGivenUp(ctx, err) {
+	if explained != err || last.failure == nil || !hasGivenUp(ctx, err) {
 		return explained
 	}
 	return fmt.Errorf("%w; the last response was: %s", err, last.failure.Error())

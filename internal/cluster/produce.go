@@ -116,7 +116,7 @@ func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) 
 	if err := r.awaitWriteHolds(ctx); err != nil {
 		return produce.Topic{}, err
 	}
-	t, err := r.FindFor(ctx, name, acl.Write)
+	t, err := r.findFor(ctx, name, acl.Write)
 	if errors.Is(err, partition.UnknownTopic) {
 		r.warnMissingTopic(name)
 		ctx, done := r.reportTopicWait(ctx, name)

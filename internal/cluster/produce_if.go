@@ -22,7 +22,7 @@ func (r *Router) ResolveWritable(ctx context.Context, topic, topicID string, p p
 		return partition.ID{}, err
 	}
 	isNamed := func(t partition.Topic) bool { return topicID == "" || t.ID.String() == topicID }
-	t, err := r.FindFor(ctx, topic, acl.Write)
+	t, err := r.findFor(ctx, topic, acl.Write)
 	if err == nil && !isNamed(t) { // the caller may have learned the ID from a more recent view
 		if err = r.Sync(ctx); err == nil {
 			t, err = r.Find(ctx, topic)

@@ -62,7 +62,7 @@ func (r *ProducerRouter) noteResponse(id partition.ID, code partition.Code) {
 
 // ExplainSend is [Router.Explain] for the error of a send.
 func (r *ProducerRouter) ExplainSend(ctx context.Context, err error) error {
-	if !HasGivenUp(ctx, err) {
+	if !hasGivenUp(ctx, err) {
 		return err
 	}
 	failed, ok := errors.AsType[*produce.Error](err)

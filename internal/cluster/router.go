@@ -64,7 +64,7 @@ type Router struct {
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
 
-	lastSyncFailed atomic.Bool  // whether the last SyncMetadataBestEffort failed
+	lastSyncFailed atomic.Bool  // whether the last syncMetadataBestEffort failed
 	openListeners  atomic.Int32 // number of open listeners; see RegisterListener
 
 	testHooks    atomic.Pointer[testhook.Registry] // nil outside a test cluster

@@ -27,7 +27,7 @@ func (ta TopicAdmin) Alter(ctx context.Context, cfg partition.TopicConfig) error
 		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}
 	})
 	if err == nil {
-		ta.WarnSuspiciousSettings(cfg)
+		ta.warnSuspiciousSettings(cfg)
 	}
 	return err
 }

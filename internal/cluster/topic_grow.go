@@ -67,7 +67,7 @@ func (ta TopicAdmin) grow(ctx context.Context, t partition.Topic, total int) err
 	if err != nil {
 		return err
 	}
-	return WrapError(op+": wait for leaders", ta.AwaitLeaders(ctx, t.ID, resp.Offset))
+	return WrapError(op+": wait for leaders", ta.awaitLeaders(ctx, t.ID, resp.Offset))
 }
 
 func addPartitionsOp(topic string) string {

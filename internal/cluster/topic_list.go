@@ -55,7 +55,7 @@ func (ta TopicAdmin) KnownPartitionCount(name string) int {
 // refreshTopics waits for a recovery only if a controller responds. Otherwise the broker may need a
 // port that the caller has yet to open.
 func (ta TopicAdmin) refreshTopics() {
-	ta.router.SyncMetadataBestEffort()
+	ta.router.syncMetadataBestEffort()
 	if !ta.router.lastSyncFailed.Load() {
 		_ = ta.router.AwaitRecovery(ta.router.ctx) // the App reports a failure
 	}

@@ -6,9 +6,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// WarnSuspiciousSettings logs the settings of a successful create or alter request that are legal
+// warnSuspiciousSettings logs the settings of a successful create or alter request that are legal
 // but almost certainly mistakes.
-func (ta TopicAdmin) WarnSuspiciousSettings(requested partition.TopicConfig) {
+func (ta TopicAdmin) warnSuspiciousSettings(requested partition.TopicConfig) {
 	topic, ok := ta.router.View.Topic(requested.Name)
 	if !ok {
 		return

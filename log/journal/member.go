@@ -51,9 +51,9 @@ type Member struct {
 	unsyncedSince int64  // Journal.flushedBytes before the log's oldest unsynced entry
 }
 
-// NewMember returns the Member for a log, whose directory must be a child of the journal's. The log
+// newMember returns the Member for a log, whose directory must be a child of the journal's. The log
 // joins the journal once it is flushed often enough.
-func (j *Journal) NewMember(l Log) *Member { return &Member{journal: j, log: l} }
+func (j *Journal) newMember(l Log) *Member { return &Member{journal: j, log: l} }
 
 // Joined reports whether the log has joined the journal.
 func (m *Member) Joined() bool { return m.number != 0 }

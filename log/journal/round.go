@@ -41,9 +41,9 @@ type RoundMember struct {
 	log RoundLog
 }
 
-// NewRoundMember is like [Journal.NewMember] for a log that takes part in rounds.
+// NewRoundMember is like newMember for a log that takes part in rounds.
 func NewRoundMember(j *Journal, l RoundLog) *RoundMember {
-	return &RoundMember{Member: j.NewMember(l), log: l}
+	return &RoundMember{Member: j.newMember(l), log: l}
 }
 
 // Register makes m the result of [MemberOf] for its open *log.Log, whose public API must not expose it.

@@ -154,7 +154,7 @@ func (e Entry) Validate() error {
 		return invalidf("the name of the %v is empty; %q stands for all", r.Type, Wildcard)
 	case r.Type == Cluster && r.Name != ClusterName:
 		return invalidf("the name of the cluster is always %q, not %.300q", ClusterName, r.Name)
-	case e.Host == "" || strings.Contains(e.Host, "/") && !ParseHost(e.Host).IsValid():
+	case e.Host == "" || strings.Contains(e.Host, "/") && !parseHost(e.Host).IsValid():
 		return invalidf("host %.300q is not an IP address, a network such as 10.0.0.0/8, or %q", e.Host, Wildcard)
 	}
 	return cmp.Or(validatePrincipal(e.Principal), validateLength("host", e.Host), validateLength("resource name", e.Resource.Name))
@@ -166,7 +166,7 @@ func (e Entry) CheckEffective() error {
 	switch {
 	case !isUser(e.Principal):
 		return invalidf("principal %.300q does not have the form User:NAME", e.Principal)
-	case e.Host != Wildcard && !ParseHost(e.Host).IsValid():
+	case e.Host != Wildcard && !parseHost(e.Host).IsValid():
 		return invalidf("host %.300q is neither an IP address nor a network", e.Host)
 	case e.Resource.Type == Topic && strings.Contains(e.Resource.Name, Wildcard) && !e.isWildcard():
 		return invalidf("no topic matches %.300q; use a prefix without the asterisk, or the literal name %q", e.Resource.Name, Wildcard)

@@ -2,9 +2,9 @@ package acl
 
 import "net/netip"
 
-// ParseHost returns the addresses that the host of an entry stands for. The result is not valid if host is
+// parseHost returns the addresses that the host of an entry stands for. The result is not valid if host is
 // neither an address nor a network. Hosts are compared as addresses, because Java and Go spell IPv6 differently.
-func ParseHost(host string) netip.Prefix {
+func parseHost(host string) netip.Prefix {
 	if addr, ok := parseAddr(host); ok {
 		return netip.PrefixFrom(addr, addr.BitLen())
 	}

@@ -19,7 +19,7 @@ type rule struct {
 func newRule(e Entry) *rule {
 	var w wire.Writer
 	e.encode(&w)
-	return &rule{e, ParseHost(e.Host), xxhash.Sum64(w.Bytes())}
+	return &rule{e, parseHost(e.Host), xxhash.Sum64(w.Bytes())}
 }
 
 // A key is the part of an entry by which it is looked up.

@@ -31,7 +31,7 @@ func (l Leftover) Names() []string {
 
 // IsSigned reports whether handlers have provably created all of the topics.
 func (l Leftover) IsSigned() bool {
-	return !slices.ContainsFunc(l.Topics, func(t partition.Topic) bool { return !IsSigned(t.Config) })
+	return !slices.ContainsFunc(l.Topics, func(t partition.Topic) bool { return !isSigned(t.Config) })
 }
 
 // An Inventory arranges the topics of a cluster by the group of handlers that they appear to belong to.

@@ -54,7 +54,7 @@ func TestInventoryOmitsTopicsWhoseGroupNameMayBeShortened(t *testing.T) {
 func TestSignatureIsStableAndBoundToTheName(t *testing.T) {
 	c := Sign(partition.TopicConfig{Name: "123456789"}) // the check value of CRC-32 is 0xCBF43926
 	require.EqualValues(t, 64<<20+0x43927, c.SegmentBytes)
-	require.True(t, IsSigned(c.WithDefaults(3, false)))
+	require.True(t, isSigned(c.WithDefaults(3, false)))
 	c.Name = "other"
-	require.False(t, IsSigned(c))
+	require.False(t, isSigned(c))
 }

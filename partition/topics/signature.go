@@ -17,5 +17,5 @@ func Sign(c partition.TopicConfig) partition.TopicConfig {
 	return c
 }
 
-// IsSigned reports whether a topic was created with [Sign].
-func IsSigned(c partition.TopicConfig) bool { return c == Sign(c) }
+// isSigned reports whether a topic was created with [Sign].
+func isSigned(c partition.TopicConfig) bool { return c == Sign(c) }

@@ -55,7 +55,7 @@ func (g Graph) HasFaults() bool {
 func (g Graph) UnableToReach(id partition.BrokerID, members []partition.BrokerID) []partition.BrokerID {
 	var unable []partition.BrokerID
 	for _, member := range members {
-		if g[member].CannotReach(id) {
+		if g[member].cannotReach(id) {
 			unable = append(unable, member)
 		}
 	}

@@ -203,7 +203,7 @@ func TestLinksThatFailAndHealTogetherNeverDiffer(t *testing.T) {
 					for end := h.now.Add(d); h.now.Before(end); h.run(step) {
 						h.Survey(h.now)
 						r := h.Report(h.now, 3)
-						require.False(t, r.CannotReach(2) && r.Reaches(3) || r.CannotReach(3) && r.Reaches(2), "phase %v, duration %v", phase, duration)
+						require.False(t, r.cannotReach(2) && r.Reaches(3) || r.cannotReach(3) && r.Reaches(2), "phase %v, duration %v", phase, duration)
 					}
 				}
 				surveyFor(timeout + phase)
@@ -227,7 +227,7 @@ func TestSuccessBetweenTwoFaultsExpiresBeforeAVerdict(t *testing.T) {
 			for end := h.now.Add(d); h.now.Before(end); h.run(step) {
 				h.Survey(h.now)
 				r := h.Report(h.now, 3)
-				require.False(t, r.CannotReach(2) && r.Reaches(3), "phase %v", phase)
+				require.False(t, r.cannotReach(2) && r.Reaches(3), "phase %v", phase)
 			}
 		}
 		h.suspect(h.now, 3) // shifts the probes of this link
@@ -238,7 +238,7 @@ func TestSuccessBetweenTwoFaultsExpiresBeforeAVerdict(t *testing.T) {
 		surveyFor(timeout)
 		h.paths[3] = silent
 		surveyFor(2 * timeout)
-		require.True(t, h.Report(h.now, 3).CannotReach(2))
+		require.True(t, h.Report(h.now, 3).cannotReach(2))
 	}
 }
 
@@ -269,7 +269,7 @@ func TestRestartedBrokerIsProbedAnew(t *testing.T) {
 	h.run(timeout)
 	require.Nil(t, h.Report(h.now, 3))
 	h.run(timeout)
-	require.True(t, h.Report(h.now, 3).CannotReach(2))
+	require.True(t, h.Report(h.now, 3).cannotReach(2))
 }
 
 func TestMissesMetadataOnlyIfStuckBehindUnreachableController(t *testing.T) {

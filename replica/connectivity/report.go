@@ -25,8 +25,8 @@ func (r *Report) Reaches(id partition.BrokerID) bool {
 	return r != nil && slices.Contains(r.Reachable, id)
 }
 
-// CannotReach reports whether a broker is known to be unreachable.
-func (r *Report) CannotReach(id partition.BrokerID) bool {
+// cannotReach reports whether a broker is known to be unreachable.
+func (r *Report) cannotReach(id partition.BrokerID) bool {
 	return r != nil && slices.Contains(r.Unreachable, id)
 }
 

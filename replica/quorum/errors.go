@@ -15,7 +15,7 @@ var (
 	// ErrBusy means that too many proposals are in flight, or that the disk is rejecting writes.
 	// The entry was not proposed, and the caller may retry later.
 	ErrBusy = errors.New("the quorum can take no change now")
-	// ErrTooLarge means that the entry exceeds [MaxEntryBytes]. It was not proposed.
+	// ErrTooLarge means that the entry exceeds maxEntryBytes. It was not proposed.
 	ErrTooLarge = errors.New("the change is too large for one metadata entry")
 	// ErrEmpty means that the entry has no data. It was not proposed.
 	ErrEmpty = errors.New("an empty metadata entry")
@@ -47,8 +47,8 @@ func validateEntry(data []byte) error {
 	switch {
 	case len(data) == 0:
 		return ErrEmpty
-	case len(data) > MaxEntryBytes:
-		return fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(data), MaxEntryBytes)
+	case len(data) > maxEntryBytes:
+		return fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(data), maxEntryBytes)
 	}
 	return nil
 }

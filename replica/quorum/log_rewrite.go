@@ -52,7 +52,7 @@ func decodeLogImage(b []byte) (logImage, error) {
 	im := logImage{start: uint64(r.Int64())}
 	for i := range r.Count(math.MaxInt32, 8+1+1) {
 		im.entries = append(im.entries, &pb.Entry{
-			Index: new(im.start + uint64(i)), Term: new(uint64(r.Int64())), Type: pb.EntryType(r.Uint8()).Enum(), Data: r.Blob(2 * MaxEntryBytes),
+			Index: new(im.start + uint64(i)), Term: new(uint64(r.Int64())), Type: pb.EntryType(r.Uint8()).Enum(), Data: r.Blob(2 * maxEntryBytes),
 		})
 	}
 	if err := r.Done(); err != nil {

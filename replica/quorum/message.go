@@ -43,7 +43,7 @@ const (
 const (
 	maxRaftMessageBytes      = 1 << 20
 	maxBatchMessages         = 256
-	maxEncodedMessageBytes   = 4*maxRaftMessageBytes + MaxEntryBytes
+	maxEncodedMessageBytes   = 4*maxRaftMessageBytes + maxEntryBytes
 	maxObserverUpdateEntries = 1 << 16
 
 	// maxChunkBytes limits a snapshot chunk, and the entries of an update unless a single entry is

@@ -245,7 +245,7 @@ func TestUpdatesSentToObserversAreLimitedInSize(t *testing.T) {
 	for range 10 {
 		r.proposeUntilCommitted(long)
 	}
-	r.proposeUntilCommitted(strings.Repeat("x", MaxEntryBytes))
+	r.proposeUntilCommitted(strings.Repeat("x", maxEntryBytes))
 	e := r.brokers[0].engine
 	for after := e.storage.lastCompactedEntry.index; after < e.appliedIndex; {
 		n, err := e.buildObserverUpdate(after)

@@ -17,8 +17,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// MaxEntryBytes is the maximum size of a proposed entry.
-const MaxEntryBytes = 1 << 20
+// maxEntryBytes is the maximum size of a proposed entry.
+const maxEntryBytes = 1 << 20
 
 // A Voter is the broker ID and address of a quorum member.
 type Voter struct {

@@ -372,9 +372,9 @@ func TestProposeFailsForEmptyOrOversizedEntryAndAfterShutdown(t *testing.T) {
 		q := m.nodes[1].quorum
 		_, err := q.Propose(t.Context(), log.NoEpoch, nil)
 		require.ErrorIs(t, err, ErrEmpty)
-		_, err = q.Propose(t.Context(), log.NoEpoch, make([]byte, MaxEntryBytes+1))
+		_, err = q.Propose(t.Context(), log.NoEpoch, make([]byte, maxEntryBytes+1))
 		require.ErrorIs(t, err, ErrTooLarge)
-		_, err = q.Propose(t.Context(), log.NoEpoch, make([]byte, MaxEntryBytes))
+		_, err = q.Propose(t.Context(), log.NoEpoch, make([]byte, maxEntryBytes))
 		require.NoError(t, err)
 		m.stopAll(1)
 		_, err = q.Propose(t.Context(), log.NoEpoch, []byte("late"))

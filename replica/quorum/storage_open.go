@@ -13,7 +13,7 @@ import (
 // inconsistent.
 func openStorage(cfg Config) (*storage, error) {
 	s := &storage{fs: cfg.FS, dir: cfg.Dir, logConfig: log.Config{
-		MaxBatchBytes: 2 * MaxEntryBytes,
+		MaxBatchBytes: 2 * maxEntryBytes,
 		SegmentBytes:  cfg.SnapshotBytes / 4, // small segments, because the log is trimmed a segment at a time
 		ZerosAhead:    -1,                    // most segments are smaller than one step of preallocation
 		Memory:        log.NewMemory(0),      // s.entries serves all reads

@@ -102,7 +102,7 @@ func decodeObserverUpdate(body []byte) (observerUpdate, error) {
 	u.snapshotToDownload = entryID{uint64(r.Int64()), uint64(r.Int64())}
 	u.firstIndex = uint64(r.Int64())
 	for range r.Count(maxObserverUpdateEntries, 2) {
-		u.entries = append(u.entries, observerUpdateEntry{isRaftInternal: r.Bool(), data: r.Blob(2 * MaxEntryBytes)})
+		u.entries = append(u.entries, observerUpdateEntry{isRaftInternal: r.Bool(), data: r.Blob(2 * maxEntryBytes)})
 	}
 	err := r.Rest(func(field int, content *wire.Reader) {
 		if field == movedFieldTag {

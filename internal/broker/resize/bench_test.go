@@ -20,10 +20,10 @@ func BenchmarkGrowFromThreeToFive(b *testing.B) {
 		m.start(4, 5)
 		require.NoError(b, m.request(partition.ResizeRequest{Brokers: ids{1, 2, 3, 4, 5}}))
 		m.voters = ids{1, 2, 3, 4, 5}
-		plan := NewPlan(m.cluster())
+		plan := newPlan(m.cluster())
 		b.Run(fmt.Sprint("plan/partitions=", 10*topics), func(b *testing.B) {
 			for b.Loop() {
-				NewPlan(m.cluster())
+				newPlan(m.cluster())
 			}
 		})
 		b.Run(fmt.Sprint("round/partitions=", 10*topics), func(b *testing.B) {

@@ -71,7 +71,7 @@ func Preview(ctx context.Context, r *cluster.Router, op string, req partition.Re
 	current := c.Resize()
 	c.Apply(c.Offset()+1, []partition.Record{partition.SetResize{Resize: next}}) // to the client's private copy
 
-	plan := NewPlan(c) // cannot fail, because NextResize has checked the hosts
+	plan := newPlan(c) // cannot fail, because NextResize has checked the hosts
 	sum := plan.summarize(c, measure(ctx, r, c))
 	sum.Warnings = append(sum.Warnings, plan.Next(c).Waiting...)
 	if current.Phase == partition.ResizeRunning && !slices.Equal(current.Brokers, next.Brokers) {
@@ -102,7 +102,7 @@ func Observe(ctx context.Context, r *cluster.Router) (Progress, error) {
 	if p.Cancelling {
 		return p, nil
 	}
-	plan := NewPlan(c)
+	plan := newPlan(c)
 	p.Waiting = append(p.Waiting, plan.Next(c).Waiting...)
 	if plan.err == nil {
 		sum := plan.summarize(c, measure(ctx, r, c))

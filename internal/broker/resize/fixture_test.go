@@ -121,7 +121,7 @@ func (f fixture) cluster(t *testing.T) Cluster {
 // planInGoalOrder returns a plan that puts every partition on the first brokers of the goal, so that
 // a test does not depend on the layout.
 func planInGoalOrder(c Cluster) *Plan {
-	plan := NewPlan(c)
+	plan := newPlan(c)
 	for _, topic := range plan.topics {
 		for n := range topic.partitions {
 			topic.partitions[n] = c.Resize().Brokers[:topic.Replicas]

@@ -53,9 +53,9 @@ type topicPlan struct {
 	partitions [][]partition.BrokerID // the replicas of each partition
 }
 
-// NewPlan plans the cluster's resize. A broker that has not registered yet is assumed to store
+// newPlan plans the cluster's resize. A broker that has not registered yet is assumed to store
 // replicas, and to have no rack.
-func NewPlan(c Cluster) *Plan {
+func newPlan(c Cluster) *Plan {
 	p := &Plan{version: c.Resize().Version, hosts: goalHosts(c), topics: make(map[partition.UUID]topicPlan)}
 	if p.err = control.CheckResizeHosts(c.Table, len(p.hosts)); p.err != nil {
 		return p
@@ -86,7 +86,7 @@ func NewPlan(c Cluster) *Plan {
 func (p *Plan) Update(c Cluster) *Plan {
 	if p == nil || p.err != nil || p.version != c.Resize().Version || !slices.Equal(p.hosts, goalHosts(c)) ||
 		slices.ContainsFunc(c.Topics(), func(t partition.Topic) bool { return len(t.Partitions) != len(p.topics[t.ID].partitions) }) {
-		return NewPlan(c)
+		return newPlan(c)
 	}
 	return p
 }

@@ -53,7 +53,7 @@ func TestRaiseReplicasIncludesTopicsBelowTheDefault(t *testing.T) {
 	m.mustCreate(config{Name: "rides", Replicas: 1})
 	require.NoError(t, m.request(partition.ResizeRequest{Brokers: ids{1, 2, 3}}))
 	require.Equal(t, []string{"topics that keep a single replica, unless you set RaiseReplicas (-raise-replicas): rides"},
-		NewPlan(m.cluster()).summarize(m.cluster(), nil).Warnings)
+		newPlan(m.cluster()).summarize(m.cluster(), nil).Warnings)
 	require.NoError(t, m.request(partition.ResizeRequest{Brokers: ids{1, 2, 3}, RaiseReplicas: true}))
 	m.finish()
 	require.Equal(t, [2]int{3, 2}, m.replication("rides"))
@@ -283,7 +283,7 @@ func TestSummaryCountsMissingBytesAndWarns(t *testing.T) {
 			"topics whose writes stop if one of their brokers fails, because MinISR equals Replicas: rides",
 			"broker 2 must copy 140 bytes, but has only 99 free",
 		},
-	}, NewPlan(m.cluster()).summarize(m.cluster(), usage{
+	}, newPlan(m.cluster()).summarize(m.cluster(), usage{
 		1: {free: -1, replicas: map[partition.ID]int64{first: 100, second: 50}},
 		2: {free: 99, replicas: map[partition.ID]int64{first: 10}},
 	}))

@@ -198,7 +198,7 @@ func TestCancellationRevertsMovesAndThenMinISR(t *testing.T) {
 
 func TestPlanIsKeptUntilGoalHostsOrPartitionsChange(t *testing.T) {
 	one := oneTopic(1, 1, on(1))
-	plan := NewPlan(fixture{topics: one}.cluster(t))
+	plan := newPlan(fixture{topics: one}.cluster(t))
 	require.Same(t, plan, plan.Update(fixture{down: ids{3}, topics: oneTopic(1, 1, on(1, 2))}.cluster(t)))
 	for name, f := range map[string]fixture{
 		"version":    {version: 2, topics: one},
@@ -210,6 +210,6 @@ func TestPlanIsKeptUntilGoalHostsOrPartitionsChange(t *testing.T) {
 	}
 
 	impossible := fixture{goal: ids{4}, voterOnly: ids{4}}.cluster(t)
-	plan = NewPlan(impossible)
+	plan = newPlan(impossible)
 	require.NotSame(t, plan, plan.Update(impossible), "a failed plan is retried")
 }

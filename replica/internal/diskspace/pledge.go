@@ -24,7 +24,7 @@ func (r *Reserve) SetBufferSpace(n int64) error {
 	r.acquire()
 	defer r.release()
 	if n > r.bufferSpace.Load() {
-		size := max(r.sizeWithoutBuffers, MinReserve) + n
+		size := max(r.sizeWithoutBuffers, minReserve) + n
 		if err := r.grow(size); err != nil {
 			return err
 		}

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// MinReserve is the size of a new reserve. It is enough to start a small broker, and takes less time
+// minReserve is the size of a new reserve. It is enough to start a small broker, and takes less time
 // to write than one fsync.
-const MinReserve = 128 << 10
+const minReserve = 128 << 10
 
 // Usage describes the logs of a broker.
 type Usage struct {
@@ -25,7 +25,7 @@ func (u Usage) ReserveSize(capacity int64) int64 {
 	if capacity < math.MaxInt64 {           // on a real disk, each small file takes a whole block
 		size += 1<<20 + min(u.Logs*(32<<10), capacity/32, 15<<20)
 	}
-	return MinReserve + size - size%MinReserve
+	return minReserve + size - size%minReserve
 }
 
 // BufferSpace returns how much of the reserve is for the write buffers of the given number of busy logs,
@@ -50,7 +50,7 @@ func ShouldCompactEarly(dirty, total int64, full bool) bool {
 // ShouldCompactOffsetsEarly is [ShouldCompactEarly] for a coordinator's log. That keeps growing on a full
 // disk, and must be compacted before it has used up its share of even the smallest reserve.
 func ShouldCompactOffsetsEarly(dirty, total int64, full bool) bool {
-	return full && dirty >= MinReserve/64 || ShouldCompactEarly(dirty, total, full)
+	return full && dirty >= minReserve/64 || ShouldCompactEarly(dirty, total, full)
 }
 
 // ShouldReclaim reports whether a segment should be rewritten without its deleted records because space is

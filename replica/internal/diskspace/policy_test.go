@@ -19,7 +19,7 @@ func TestReserveSizeFollowsTheLogs(t *testing.T) {
 		"compacted":       {Usage{1, 64 << 20, 64 << 20}, 1 << 40, 18 << 20},
 		"largest":         {Usage{10_000, 1 << 39, 1 << 39}, 1 << 40, 96 << 20},
 	} {
-		require.Equal(t, MinReserve+c.extra, c.usage.ReserveSize(c.capacity), name)
+		require.Equal(t, minReserve+c.extra, c.usage.ReserveSize(c.capacity), name)
 	}
 }
 

@@ -99,7 +99,7 @@ func (r *Reserve) reset(size int64) {
 // Establish creates a minimal reserve if there is none. Call it once the logs are open.
 func (r *Reserve) Establish() {
 	r.recovering.Store(false)
-	r.target.Store(max(r.target.Load(), MinReserve))
+	r.target.Store(max(r.target.Load(), minReserve))
 	r.refill()
 }
 

@@ -38,10 +38,10 @@ func writeFile(fsys vfs.FS, name string, size int) error {
 
 func TestReserveLendsEachFileItsShare(t *testing.T) {
 	for name, share := range map[string]int{
-		"d/lives.tmp":                  MinReserve,
-		"d/old-0/bounds.tmp":           MinReserve,
-		"d/old-0/partition.tmp":        MinReserve,
-		"d/__cluster/quorum-log/0.log": MinReserve * 3 / 4,
+		"d/lives.tmp":                  minReserve,
+		"d/old-0/bounds.tmp":           minReserve,
+		"d/old-0/partition.tmp":        minReserve,
+		"d/__cluster/quorum-log/0.log": minReserve * 3 / 4,
 		"d/new-0/partition.tmp":        0,
 		"d/old-0/0.log":                0,
 		"d/old-0/keys/merge.tmp":       0,
@@ -59,20 +59,20 @@ func TestReserveLeavesNothingForOtherProgramsUntilItIsComplete(t *testing.T) {
 	r, disk := newReserve(t)
 	draws := 0
 	r.onDraw = func() { draws++ }
-	disk.Limit(MinReserve)
+	disk.Limit(minReserve)
 	disk.LimitNames(true)
 	for range 3 {
 		require.NoError(t, log.WriteFile(r, "d/lives", 1, 1, make([]byte, 84)))
-		require.EqualValues(t, MinReserve-100, fileSize(disk, "d/reserve"))
+		require.EqualValues(t, minReserve-100, fileSize(disk, "d/reserve"))
 	}
 	require.NoError(t, r.Remove("d/lives"))
-	require.EqualValues(t, MinReserve, fileSize(disk, "d/reserve"))
+	require.EqualValues(t, minReserve, fileSize(disk, "d/reserve"))
 	require.Equal(t, 1, draws)
 }
 
 func TestReserveIsUntouchedWithoutTheLock(t *testing.T) {
 	_, disk := newReserve(t)
-	disk.Limit(MinReserve)
+	disk.Limit(minReserve)
 	second := NewReserve(disk, "d", func() {})
 	_, err := second.Lock("d")
 	require.ErrorIs(t, err, vfs.ErrLocked)
@@ -82,11 +82,11 @@ func TestReserveIsUntouchedWithoutTheLock(t *testing.T) {
 func TestResizeIsDurableAndIgnoresSmallReductions(t *testing.T) {
 	r, disk := newReserve(t)
 	for _, step := range [][2]int64{{4, 4}, {2, 4}, {1, 1}, {40, 40}} {
-		require.NoError(t, r.Resize(step[0]*MinReserve, true))
-		require.Equal(t, step[1]*MinReserve, disk.Used())
+		require.NoError(t, r.Resize(step[0]*minReserve, true))
+		require.Equal(t, step[1]*minReserve, disk.Used())
 	}
 	require.NoError(t, disk.PowerFail(nil))
-	require.EqualValues(t, 40*MinReserve, fileSize(disk, "d/reserve"))
+	require.EqualValues(t, 40*minReserve, fileSize(disk, "d/reserve"))
 }
 
 // The first segment has a deleted value, and more live data than the reserve holds.
@@ -107,7 +107,7 @@ func TestCompactionSkipsSegmentThatDoesNotFitAndKeepsItsTombstones(t *testing.T)
 		return l.Compact(t.Context(), now, log.CompactConfig{UpTo: l.End(), UseReservedDiskSpace: true})
 	}
 	add("deleted", []byte("value"))
-	add("live", make([]byte, 2*MinReserve))
+	add("live", make([]byte, 2*minReserve))
 	require.NoError(t, l.Roll())
 	add("deleted", nil)
 	for range 30 {
@@ -120,7 +120,7 @@ func TestCompactionSkipsSegmentThatDoesNotFitAndKeepsItsTombstones(t *testing.T)
 	done, err := compact()
 	require.NoError(t, err)
 	require.True(t, done.More)
-	require.Less(t, disk.Used(), before-2*MinReserve)
+	require.Less(t, disk.Used(), before-2*minReserve)
 
 	disk.Limit(disk.Used())
 	_, err = compact()
@@ -140,37 +140,37 @@ func TestCompactionSkipsSegmentThatDoesNotFitAndKeepsItsTombstones(t *testing.T)
 func TestReservePledgesOnlyItsBufferSpace(t *testing.T) {
 	r, disk := newReserve(t)
 	require.False(t, r.Pledge(1))
-	require.NoError(t, r.SetBufferSpace(MinReserve))
-	require.EqualValues(t, 2*MinReserve, disk.Used())
-	require.True(t, r.Pledge(MinReserve))
+	require.NoError(t, r.SetBufferSpace(minReserve))
+	require.EqualValues(t, 2*minReserve, disk.Used())
+	require.True(t, r.Pledge(minReserve))
 	require.False(t, r.Pledge(1))
 	r.Unpledge(100)
 	require.True(t, r.Pledge(100))
 
-	disk.Limit(disk.Used() + 3*MinReserve)
+	disk.Limit(disk.Used() + 3*minReserve)
 	free, err := r.Room("d")
 	require.NoError(t, err)
-	require.EqualValues(t, 2*MinReserve, free, "pledged bytes count as used")
+	require.EqualValues(t, 2*minReserve, free, "pledged bytes count as used")
 
 	disk.Limit(disk.Used())
-	require.ErrorIs(t, r.SetBufferSpace(2*MinReserve), syscall.ENOSPC)
+	require.ErrorIs(t, r.SetBufferSpace(2*minReserve), syscall.ENOSPC)
 	require.False(t, r.Pledge(1))
 }
 
 func TestPledgedSpaceIsNeitherLentToOthersNorTakenFromThem(t *testing.T) {
-	const pledge = 4 * MinReserve
+	const pledge = 4 * minReserve
 	r, disk := newReserve(t)
 	require.NoError(t, r.SetBufferSpace(pledge))
 	require.True(t, r.Pledge(pledge))
 	disk.Limit(disk.Used())
-	require.EqualValues(t, MinReserve/2, r.Lendable(0.5))
-	require.ErrorIs(t, writeFile(r, "d/lives.tmp", MinReserve+1), syscall.ENOSPC)
+	require.EqualValues(t, minReserve/2, r.Lendable(0.5))
+	require.ErrorIs(t, writeFile(r, "d/lives.tmp", minReserve+1), syscall.ENOSPC)
 	require.NoError(t, r.Remove("d/lives.tmp"))
 
 	write := func() error { return writeFile(r, "d/t-0/0.log", pledge) }
 	require.NoError(t, r.Redeem(write(), pledge, 0, write))
 	r.Unpledge(pledge)
-	require.EqualValues(t, MinReserve/2, r.Lendable(0.5))
+	require.EqualValues(t, minReserve/2, r.Lendable(0.5))
 	require.False(t, r.Pledge(1), "the buffer space is lent")
 }
 
@@ -192,16 +192,16 @@ func TestRedeemLeavesSpaceForReplayIfAnotherProgramTakesWhatItReleases(t *testin
 func TestResizeKeepsBufferSpaceAndPledges(t *testing.T) {
 	r, disk := newReserve(t)
 	resizedTo := func() int64 {
-		require.NoError(t, r.Resize(2*MinReserve, false))
-		return disk.Used() / MinReserve
+		require.NoError(t, r.Resize(2*minReserve, false))
+		return disk.Used() / minReserve
 	}
 	require.EqualValues(t, 2, resizedTo())
-	require.NoError(t, r.SetBufferSpace(20*MinReserve))
+	require.NoError(t, r.SetBufferSpace(20*minReserve))
 	require.EqualValues(t, 22, resizedTo())
-	require.True(t, r.Pledge(4*MinReserve))
+	require.True(t, r.Pledge(4*minReserve))
 	require.NoError(t, r.SetBufferSpace(0))
 	require.EqualValues(t, 6, resizedTo())
-	r.Unpledge(4 * MinReserve)
+	r.Unpledge(4 * minReserve)
 	require.EqualValues(t, 2, resizedTo())
 }
 
@@ -209,7 +209,7 @@ func TestBufferSpaceDoesNotGrowReserveAtEachStart(t *testing.T) {
 	r, disk := newReserve(t)
 	for range 3 {
 		r.reset(fileSize(disk, "d/reserve"))
-		require.NoError(t, errors.Join(r.SetBufferSpace(0), r.SetBufferSpace(MinReserve)))
-		require.EqualValues(t, 2*MinReserve, disk.Used())
+		require.NoError(t, errors.Join(r.SetBufferSpace(0), r.SetBufferSpace(minReserve)))
+		require.EqualValues(t, 2*minReserve, disk.Used())
 	}
 }

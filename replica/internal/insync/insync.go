@@ -11,10 +11,10 @@ import (
 	"github.com/samsalog/samsa/partition/topics"
 )
 
-// GracePeriod is how long a replica may be out of the ISR before a broker that was in sync stops
+// gracePeriod is how long a replica may be out of the ISR before a broker that was in sync stops
 // counting as in sync. A burst of writes can shrink ISRs on all brokers at once, and must not take
 // them all out of service.
-const GracePeriod = 10 * time.Second
+const gracePeriod = 10 * time.Second
 
 // A Tracker follows the ISR membership of one broker's replicas. The grace period applies only
 // after a check at which the broker was in sync, and until a check at which it was not. It
@@ -47,7 +47,7 @@ func (k *Tracker) Applied(now time.Time, t *partition.Table, changed []partition
 		if !outOfISR(t, id, k.self) {
 			delete(k.graceEnds, id)
 		} else if _, known := k.graceEnds[id]; !known {
-			k.graceEnds[id] = now.Add(GracePeriod)
+			k.graceEnds[id] = now.Add(gracePeriod)
 		}
 	}
 }

@@ -21,7 +21,7 @@ const (
 	tombstoneAge = time.Hour
 )
 
-var testIndexDir = filepath.Join(testLogDir, DirName)
+var testIndexDir = filepath.Join(testLogDir, dirName)
 
 // A replica is a log with its index, on a disk that can fail.
 type replica struct {

@@ -11,8 +11,8 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// DirName is the directory of the index within that of its log.
-const DirName = "keys"
+// dirName is the directory of the index within that of its log.
+const dirName = "keys"
 
 // ErrBehind means that the index does not cover enough of the log yet. Call [Index.Update], and try again.
 var ErrBehind = errors.New("the key index is catching up")
@@ -73,7 +73,7 @@ type Index struct {
 func New(cfg Config) *Index {
 	cfg.Budget.indexes.Add(1)
 	return &Index{
-		cfg: cfg, dir: filepath.Join(cfg.LogDir, DirName),
+		cfg: cfg, dir: filepath.Join(cfg.LogDir, dirName),
 		updateLock: make(semaphore, 1), scanLock: make(semaphore, 1), lock: make(semaphore, 1),
 	}
 }

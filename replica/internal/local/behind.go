@@ -74,7 +74,7 @@ func (c *Replica) handleCatchUpConfirmation() {
 	c.label.confirmedEnd = c.Log.End()
 	c.reportCatchUpIfDurable()
 	if c.label.flushPending {
-		c.FlushSoon()
+		c.flushSoon()
 	}
 }
 

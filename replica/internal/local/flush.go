@@ -14,7 +14,7 @@ import (
 func (c *Replica) ScheduleFlush() {
 	switch c.durability() {
 	case partition.Synced:
-		c.FlushSoon()
+		c.flushSoon()
 	case partition.Replicated:
 		c.needsPeriodicFlush.Store(true)
 		c.host.Due()
@@ -26,13 +26,13 @@ func (c *Replica) ScheduleFlush() {
 // scheduled.
 func (c *Replica) FlushDirty() {
 	if c.needsPeriodicFlush.Swap(false) {
-		c.FlushSoon()
+		c.flushSoon()
 	}
 }
 
-// FlushAppended flushes the records that the owner has just appended: inline if flushes are free,
+// flushAppended flushes the records that the owner has just appended: inline if flushes are free,
 // and otherwise as the topic's durability requires.
-func (c *Replica) FlushAppended(now time.Time) {
+func (c *Replica) flushAppended(now time.Time) {
 	if !c.FlushInline(now) {
 		c.ScheduleFlush()
 	}
@@ -55,9 +55,9 @@ func (c *Replica) FlushInline(now time.Time) bool {
 	return true
 }
 
-// FlushSoon starts a background flush of everything that is in the log. It never waits for the
+// flushSoon starts a background flush of everything that is in the log. It never waits for the
 // disk.
-func (c *Replica) FlushSoon() {
+func (c *Replica) flushSoon() {
 	if c.flushRequests.Add(1) == 1 {
 		c.startFlush()
 	}
@@ -92,7 +92,7 @@ func (c *Replica) reportFlushed(now time.Time) { c.Flushed(now, c.Log.Flushed())
 // flushRemainder starts another flush if records were appended during the last one.
 func (c *Replica) flushRemainder() {
 	if !c.host.Down() && c.Log.Flushed() < c.Log.End() {
-		c.FlushSoon()
+		c.flushSoon()
 	}
 }
 

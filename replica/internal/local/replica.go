@@ -162,7 +162,7 @@ type Replica struct {
 	waitingProducers waitingProducers // accessed only by the owner
 	transactions     leaderTransactions
 
-	flushRequests      atomic.Int64 // FlushSoon calls since the background flush was started; 0 if none is running
+	flushRequests      atomic.Int64 // flushSoon calls since the background flush was started; 0 if none is running
 	needsPeriodicFlush atomic.Bool  // the next FlushDirty must flush the log
 	endFlushTimer      func()       // owned by the background flush
 
@@ -385,7 +385,7 @@ func (c *Replica) applyLogWrite(now time.Time, out replica.Output) bool {
 		}))
 	}
 	if len(out.Append) > 0 {
-		c.FlushAppended(now)
+		c.flushAppended(now)
 	}
 	return !c.host.Down()
 }

@@ -148,7 +148,7 @@ func appendOneRecord(t *testing.T, c *Replica) {
 	_, err := c.Log.Append(c.State.Epoch, singleRecordBatch(0, 0))
 	require.NoError(t, err)
 	c.Step(testNow, replica.Appended{End: c.Log.End()})
-	c.FlushAppended(testNow)
+	c.flushAppended(testNow)
 }
 
 func TestCommitWaitsForLeaderFlushOnlyWithSyncedDurability(t *testing.T) {

@@ -50,7 +50,7 @@ func (c *Replica) Load(now time.Time, in *Role, req partition.LoadRequest, batch
 	}
 	if end := c.Log.End(); end > before && c.Leader != nil {
 		c.Step(now, replica.Appended{End: end})
-		c.FlushAppended(now)
+		c.flushAppended(now)
 	}
 	return done, err
 }

@@ -13,8 +13,8 @@ import (
 // endOfTime is a time at which every timestamp has expired.
 var endOfTime = time.UnixMilli(math.MaxInt64 / 2)
 
-// RetentionTime returns how long a topic retains records, or 0 if they never expire.
-func RetentionTime(t partition.TopicConfig) time.Duration {
+// retentionTime returns how long a topic retains records, or 0 if they never expire.
+func retentionTime(t partition.TopicConfig) time.Duration {
 	if t.Compact && !t.CompactAndDelete {
 		return 0
 	}
@@ -67,7 +67,7 @@ func (c *Replica) DeleteExpiredPreUpgradeSegments(now time.Time, t partition.Top
 	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, c.StableOffset()) // excludes the segment that was active
 	l.unlock()
 	if upTo > start {
-		c.deleteExpiredSegments(c.host.Timeline(now).Trusted, log.Retention{Age: RetentionTime(t)}, upTo, bounds.Age)
+		c.deleteExpiredSegments(c.host.Timeline(now).Trusted, log.Retention{Age: retentionTime(t)}, upTo, bounds.Age)
 	}
 	return c.Log.Start() > start
 }

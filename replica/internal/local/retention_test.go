@@ -89,7 +89,7 @@ func TestRetentionTimeIsZeroIfRecordsNeverExpire(t *testing.T) {
 		{Retention: time.Hour, Compact: true}: 0,
 		{Retention: time.Hour, Compact: true, CompactAndDelete: true}: time.Hour,
 	} {
-		require.Equal(t, want, RetentionTime(topic), "%+v", topic)
+		require.Equal(t, want, retentionTime(topic), "%+v", topic)
 	}
 }
 

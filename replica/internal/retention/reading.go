@@ -24,8 +24,8 @@ type Reading struct {
 	Unverified bool
 }
 
-// Steady returns the reading of a clock that is right.
-func Steady(now time.Time) Reading {
+// steady returns the reading of a clock that is right.
+func steady(now time.Time) Reading {
 	now = now.Round(0)
 	return Reading{Wall: now, Trusted: now, Latest: now, Since: now}
 }

@@ -106,7 +106,7 @@ func TestRecordHasTheAgeOfTheFirstStorageTimeAboveIt(t *testing.T) {
 
 func TestRecordsAgedDuringAGapEndWithASegment(t *testing.T) {
 	a := threeEntries()
-	gap := Gap{From: Steady(time.UnixMilli(1100)), To: Steady(time.UnixMilli(1200))}
+	gap := Gap{From: steady(time.UnixMilli(1100)), To: steady(time.UnixMilli(1200))}
 	for base, want := range map[log.Offset]log.Offset{19: 30, 20: 20, 21: 21} {
 		from, to := a.AgedDuring(gap, time.Second, []log.SegmentInfo{{Base: 0}, {Base: base}})
 		require.EqualValues(t, 10, from)

@@ -52,7 +52,7 @@ type Gap struct {
 }
 
 // NewTimeline returns the timeline of a new directory.
-func NewTimeline(wall time.Time) Timeline { return Timeline{Reading: Steady(wall)} }
+func NewTimeline(wall time.Time) Timeline { return Timeline{Reading: steady(wall)} }
 
 // Resume continues a saved timeline in a process that starts at wall. The zero Timeline stands for a stop
 // of unknown length.

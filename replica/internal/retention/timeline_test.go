@@ -159,7 +159,7 @@ func TestTimelineIgnoresJumpsWithinTheTolerance(t *testing.T) {
 	} {
 		line := NewTimeline(timelineStart)
 		jump(&line, line.Wall.Add(ClockTolerance))
-		require.Equal(t, Timeline{Reading: Steady(timelineStart).Add(ClockTolerance)}, line, name)
+		require.Equal(t, Timeline{Reading: steady(timelineStart).Add(ClockTolerance)}, line, name)
 
 		jump(&line, line.Wall.Add(ClockTolerance+1))
 		require.Len(t, line.Gaps, 1, name)
@@ -240,7 +240,7 @@ func TestTimelineCountsAnObservedLeadAsRunningTimeUpToTheSaveInterval(t *testing
 }
 
 func TestStorageTimesKeepTheirAgeBetweenBrokers(t *testing.T) {
-	right := Steady(timelineStart).Add(oneDay)
+	right := steady(timelineStart).Add(oneDay)
 	onceAhead := restarted(t, NewTimeline(timelineStart.Add(oneDecade)), timelineStart).Add(oneDay)
 	for _, pair := range [][2]Reading{{right, onceAhead}, {onceAhead, right}} {
 		from, to := pair[0], pair[1]

@@ -133,21 +133,21 @@ func (d *DirtySet) Assigned(epoch partition.BrokerEpoch) ([]partition.ID, bool) 
 	return d.metadata.PartitionsOf(d.self), true
 }
 
-// HasPendingDeletions reports whether any local replica is waiting to be deleted.
-func (d *DirtySet) HasPendingDeletions() bool { return len(d.unassignedReplicas) > 0 }
+// hasPendingDeletions reports whether any local replica is waiting to be deleted.
+func (d *DirtySet) hasPendingDeletions() bool { return len(d.unassignedReplicas) > 0 }
 
 // DeletedThrough returns the metadata offset up to which the broker can confirm the deletions of
 // topics. It returns 0 if there is none to confirm, or if a replica is still waiting to be deleted.
 func (d *DirtySet) DeletedThrough() log.Offset {
 	r := partition.ConfirmDeletions{Broker: d.self, Through: d.metadata.Offset()}
-	if d.HasPendingDeletions() || !d.metadata.AwaitsConfirmation(r) {
+	if d.hasPendingDeletions() || !d.metadata.AwaitsConfirmation(r) {
 		return 0
 	}
 	return r.Through
 }
 
-// SetGone sets whether a partition's local replica is still waiting to be deleted.
-func (d *DirtySet) SetGone(id partition.ID, gone bool) {
+// setGone sets whether a partition's local replica is still waiting to be deleted.
+func (d *DirtySet) setGone(id partition.ID, gone bool) {
 	delete(d.unlistedReplicas, id)
 	if gone {
 		d.unassignedReplicas[id] = true

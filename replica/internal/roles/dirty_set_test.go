@@ -81,7 +81,7 @@ func TestReplicaIsDeletedOnlyAfterBrokerRegistrationIsApplied(t *testing.T) {
 	require.False(t, f.dirtySet.View(partition0, 2).Gone, "the registration is not applied")
 	f.dirtySet.MarkAll()
 	require.Contains(t, f.dirtySet.Take(), partition0, "it stays dirty until it is deleted")
-	f.dirtySet.SetGone(partition0, false)
+	f.dirtySet.setGone(partition0, false)
 	require.False(t, f.dirtySet.View(partition0, 1).Gone)
 }
 

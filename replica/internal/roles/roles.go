@@ -227,7 +227,7 @@ func (r *Roles) removeReplicas(ids []partition.ID) {
 
 // setPendingDeletion sets whether a partition's local replica is still waiting to be deleted.
 func (r *Roles) setPendingDeletion(id partition.ID, gone bool) {
-	r.host.Agenda(func(d *DirtySet, _ partition.BrokerEpoch) { d.SetGone(id, gone) })
+	r.host.Agenda(func(d *DirtySet, _ partition.BrokerEpoch) { d.setGone(id, gone) })
 }
 
 // handleOpenError handles a failure to open or create a replica. Corruption affects only that
