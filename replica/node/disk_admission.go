@@ -18,8 +18,9 @@ import (
 // leader refuses these batches, in this order:
 //
 //	new work                              when the handlers' space is reached, which is the margin of log.Space
-//	the waiting jobs of handlers          after an eighth of that space
-//	output for a scheduler or a process   after half, if its topic has a quarter, because its reader must write too
+//	the waiting jobs of handlers          after an eighth of that space, if the wait topics have an eighth
+//	output for a scheduler or a process   after half, if its queue has a quarter, because its reader must write too
+//	both of these, in any case            after seven eighths, so that schedulers can deliver their due jobs
 //	other output, state, due jobs         when the space that is kept free is reached
 //	large batches in cron topics          after a sixteenth of that space
 //	dead letters                          after an eighth
@@ -75,6 +76,9 @@ func (h replicaCallbacks) ClaimSpace(p *local.Producer, b log.Batch) (claimed in
 	case role == topics.Wait:
 		if err = r.checkReservedSpace(b, 16); err == nil { // another program may have filled the disk
 			claimed, err = r.claimHandlerSpace(p, b, 8)
+			if err != nil && r.hasUnusedShare(b, isWaitTopic, 8) {
+				err = nil // the output of later jobs may have taken the space, and they are kept until this one is stored
+			}
 		}
 	case role == topics.DeadLetters:
 		err = r.checkReservedSpace(b, 8)
@@ -84,7 +88,7 @@ func (h replicaCallbacks) ClaimSpace(p *local.Producer, b log.Batch) (claimed in
 		claimed, err = r.claimSpace(p, b, -r.env.handlerSpaceBytes)
 	case (role == topics.JobCommands || role == topics.Inbox) && isOutput:
 		claimed, err = r.claimHandlerSpace(p, b, 2)
-		if err != nil && r.env.undeletedBytes(r.ID.Topic) < r.env.handlerSpaceBytes/4 {
+		if err != nil && r.hasUnusedShare(b, r.isInSameQueue, 4) {
 			err = nil // delivered jobs may have taken the space, and must pass through this topic to free it
 		}
 	case !receivesNewWork(role) || isOutput:
@@ -129,15 +133,47 @@ func (r *Replica) claimHandlerSpace(p *local.Producer, b log.Batch, parts int64)
 	return claimed, err
 }
 
-// undeletedBytes returns the size of a topic's records on this broker.
-func (s *replicaEnv) undeletedBytes(topic partition.UUID) (total int64) {
+// hasUnusedShare reports whether b may pass although claimHandlerSpace has just refused it, because the matching topics
+// have less than 1/parts of the handlers' space. It relies on the disk query of that call.
+//
+// The shares of several queues can add up to the whole space, so none includes the last eighth. A scheduler frees
+// its table only by delivering jobs, and needs that space to do so.
+func (r *Replica) hasUnusedShare(b log.Batch, matches func(topic string) bool, parts int64) bool {
+	space := r.env.handlerSpaceBytes
+	left := r.env.membership.diskSpace.Surplus() - int64(len(b))
+	return left >= space/8 && r.env.undeletedBytes(matches) < space/parts
+}
+
+// isInSameQueue reports whether a topic is that of r, or the job table to which a scheduler moves the records of r.
+func (r *Replica) isInSameQueue(topic string) bool {
+	if owner, role := topics.ParseName(topic); role == topics.JobTable {
+		return topics.JobCommandTopic(owner) == r.Topic.Name
+	}
+	return topic == r.Topic.Name
+}
+
+func isWaitTopic(name string) bool {
+	_, role := topics.ParseName(name)
+	return role == topics.Wait
+}
+
+// undeletedBytes returns the size of the records that this broker has in the matching topics.
+func (s *replicaEnv) undeletedBytes(matches func(topic string) bool) (total int64) {
 	for _, r := range s.membership.localReplicas() {
-		if r.ID.Topic == topic {
-			size, _ := r.Log.SizeFrom(r.Log.Start()) // 0 if the log is damaged or closed
+		if matches(r.Topic.Name) {
+			size, _ := r.undeletedSize() // 0 if the log is damaged or closed
 			total += size
 		}
 	}
 	return total
+}
+
+// undeletedSize avoids the read that locates the log start if only compaction deletes the topic's records.
+func (r *Replica) undeletedSize() (int64, error) {
+	if _, role := topics.ParseName(r.Topic.Name); role == topics.Wait || role == topics.JobTable {
+		return r.Log.Size()
+	}
+	return r.Log.SizeFrom(r.Log.Start())
 }
 
 // usableWhenFollowerFilled returns the space for new work that this broker had when it first used the

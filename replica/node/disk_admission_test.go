@@ -19,6 +19,7 @@ const (
 	smallKeptFree     = 1 << 20
 	smallHandlerSpace = 4 << 20
 	smallNewWorkLimit = smallKeptFree + smallHandlerSpace
+	smallShareLimit   = smallKeptFree + smallHandlerSpace/8 // for topics that have not used their share
 )
 
 // A shortFS reports a given free space.
@@ -90,11 +91,11 @@ func TestClaimSpaceRefusesEachKindOfBatchAtItsLimit(t *testing.T) {
 			{"output", output, 0},
 		}},
 		{partition.TopicConfig{Name: "sums", Compact: true}, []request{{"value", plain, smallNewWorkLimit}, {"barrier", tombstone, 0}, {"state", output, 0}}},
-		{partition.TopicConfig{Name: topics.JobCommandTopic("jobs")}, []request{{"command", plain, smallNewWorkLimit}, {"takeover", tombstone, 0}, {"output", output, 0}}},
-		{partition.TopicConfig{Name: topics.InboxTopic("sum")}, []request{{"message", plain, smallNewWorkLimit}, {"input", output, 0}}},
+		{partition.TopicConfig{Name: topics.JobCommandTopic("jobs")}, []request{{"command", plain, smallNewWorkLimit}, {"takeover", tombstone, 0}, {"output", output, smallShareLimit}}},
+		{partition.TopicConfig{Name: topics.InboxTopic("sum")}, []request{{"message", plain, smallNewWorkLimit}, {"input", output, smallShareLimit}}},
 		{partition.TopicConfig{Name: topics.RequeueTopic("mail")}, []request{{"letter", published, smallNewWorkLimit}}},
 		{partition.TopicConfig{Name: topics.ControlTopic("mail")}, []request{{"request", plain, 0}}},
-		{partition.TopicConfig{Name: topics.WaitTopic("mail", "jobs")}, []request{{"job", plain, smallNewWorkLimit - smallHandlerSpace/8}, {"end", tombstone, 0}}},
+		{partition.TopicConfig{Name: topics.WaitTopic("mail", "jobs")}, []request{{"job", plain, smallShareLimit}, {"end", tombstone, 0}}},
 		{partition.TopicConfig{Name: topics.DeadLetterTopic("mail")}, []request{{"letter", plain, smallKeptFree * 7 / 8}, {"drop", tombstone, 0}}},
 		{partition.TopicConfig{Name: topics.CronTopic("mail")}, []request{{"slot", plain, 0}, {"other", large, smallKeptFree * 15 / 16}}},
 	} {
@@ -126,6 +127,41 @@ func TestClaimSpaceRefusesCopiesHalfwayOnceTheirTopicHasAQuarter(t *testing.T) {
 			}
 			require.False(t, s.admits(r, output, halfway-1))
 			require.True(t, s.admits(r, output, halfway))
+		})
+	}
+}
+
+func TestClaimSpaceCountsRelatedTopicsTowardAShare(t *testing.T) {
+	var (
+		commands = topics.JobCommandTopic("jobs")
+		wait     = topics.WaitTopic("mail", "jobs")
+		output   = local.Producer{Batch: transactionalBatch(7, 0, 0)}
+	)
+	for _, test := range []struct {
+		name         string
+		topic, other string
+		otherBytes   int
+		limit        int64
+	}{
+		{"commands with a small table", commands, topics.JobTableTopic("jobs"), smallHandlerSpace/4 - 1, smallShareLimit},
+		{"commands with a large table", commands, topics.JobTableTopic("jobs"), smallHandlerSpace / 4, smallNewWorkLimit - smallHandlerSpace/2},
+		{"commands with the table of another topic", commands, topics.JobTableTopic("other"), smallHandlerSpace / 4, smallShareLimit},
+		{"inbox with a table", topics.InboxTopic("jobs"), topics.JobTableTopic("jobs"), smallHandlerSpace / 4, smallShareLimit},
+		{"waiting job with small wait topics", wait, topics.WaitTopic("other", "jobs"), smallHandlerSpace/8 - 1, smallShareLimit},
+		{"waiting job with large wait topics", wait, topics.WaitTopic("other", "jobs"), smallHandlerSpace / 8, smallNewWorkLimit - smallHandlerSpace/8},
+		{"waiting job with other topics", wait, "jobs", smallHandlerSpace / 8, smallShareLimit},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShortBroker(t)
+			r := s.open(partition.TopicConfig{Name: test.topic})
+			other := s.open(partition.TopicConfig{Name: test.other})
+			overhead := len(newBatch(1, 1<<18)) - 1<<18
+			for _, bytes := range []int{test.otherBytes / 2, test.otherBytes - test.otherBytes/2} {
+				_, err := other.Log.Append(other.Role().Epoch, newBatch(1, bytes-overhead))
+				require.NoError(t, err)
+			}
+			require.True(t, s.admits(r, output, test.limit), test.name)
+			require.False(t, s.admits(r, output, test.limit-1), test.name)
 		})
 	}
 }

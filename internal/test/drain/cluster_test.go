@@ -23,6 +23,8 @@ type site struct {
 	cluster *samsatest.Cluster
 	kind    kind // of the jobs that fill sends
 	sent    int
+
+	isPostponed func(number int) bool // overrides kind; may be nil
 }
 
 func runSite(t *testing.T, brokers int, test func(*site)) { runSiteWith(t, brokers, stateless, test) }
@@ -41,7 +43,11 @@ func (s *site) fill(jobBytes int) (err error) {
 	for failures := 0; failures < 3; s.sent++ {
 		require.Less(s, s.sent*jobBytes, 2*diskBytes, "the disks do not fill up")
 		failures++
-		if err = s.send(newJob(s.sent, s.kind, jobBytes)); err == nil {
+		j := newJob(s.sent, s.kind, jobBytes)
+		if s.isPostponed != nil && s.isPostponed(s.sent) {
+			j.Kind = postponed
+		}
+		if err = s.send(j); err == nil {
 			failures = 0
 		}
 		time.Sleep(100 * time.Millisecond) // lets the controller learn of a full disk
@@ -52,6 +58,12 @@ func (s *site) fill(jobBytes int) (err error) {
 func (s *site) requireDrains() {
 	s.Helper()
 	s.startHandlers()
+	s.requireFinishes()
+}
+
+// requireFinishes waits for the running handlers to finish all jobs, and then sends another.
+func (s *site) requireFinishes() {
+	s.Helper()
 	for began := time.Now(); len(s.unfinished()) > 0; time.Sleep(time.Minute) {
 		require.Less(s, time.Since(began), time.Hour, "jobs are unfinished")
 	}

@@ -101,6 +101,11 @@ type queue struct {
 	style  style
 
 	keepsAllOutput bool // each job also sends more than twice its size to a topic that nobody reads
+	reschedules    bool // a delayed job sends its result to its own topic first, with After
+
+	outputs     []service.Topic[job] // the results are spread over them
+	outputDelay time.Duration        // of results that are sent with After
+	retryDelay  time.Duration        // of postponed jobs
 
 	mu        sync.Mutex
 	accepted  map[int]kind
@@ -113,7 +118,7 @@ func newQueue(t *testing.T, dial func(context.Context) (*samsa.Client, error), s
 	client, err := dial(t.Context())
 	require.NoError(t, err)
 	q := &queue{
-		T: t, dial: dial, client: client, style: s,
+		T: t, dial: dial, client: client, style: s, outputs: []service.Topic[job]{results}, outputDelay: time.Minute, retryDelay: 5 * time.Minute,
 		accepted: make(map[int]kind), postponed: make(map[int]bool), reported: make(map[int]bool),
 	}
 	stop := q.startHandlers()
@@ -154,10 +159,12 @@ func (q *queue) startHandlers() (stop func()) {
 		default:
 			service.Handle(app, "work", jobs, func(ctx context.Context, j job) error { return q.work(ctx, app, j) })
 		}
-		service.Handle(app, "report", results, func(_ context.Context, j job) error {
-			q.mark(q.reported, j)
-			return nil
-		})
+		for _, output := range q.outputs {
+			service.Handle(app, output.HandledBy[0], output, func(_ context.Context, j job) error {
+				q.mark(q.reported, j)
+				return nil
+			})
+		}
 	})
 	return stop
 }
@@ -172,13 +179,18 @@ func (q *queue) work(ctx context.Context, app *service.App, j job) error {
 	case j.Kind == invalid:
 		return handle.Permanent(errors.New("not an image"))
 	case j.Kind == postponed && q.mark(q.postponed, j):
-		return handle.Later(5*time.Minute, errors.New("not ready"))
+		return handle.Later(q.retryDelay, errors.New("not ready"))
 	}
 	j.Body = j.Body[:len(j.Body)/2]
-	if q.style == delaysOutput {
-		return results.Send(ctx, app, j, service.After(time.Minute))
+	if q.reschedules && j.Kind == delayed {
+		j.Kind = plain
+		return jobs.Send(ctx, app, j, service.After(q.outputDelay))
 	}
-	return results.Send(ctx, app, j)
+	output := q.outputs[j.Number%len(q.outputs)]
+	if q.style == delaysOutput {
+		return output.Send(ctx, app, j, service.After(q.outputDelay))
+	}
+	return output.Send(ctx, app, j)
 }
 
 func (q *queue) mark(set map[int]bool, j job) (isNew bool) {
