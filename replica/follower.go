@@ -22,8 +22,8 @@ type FollowerConfig struct {
 	LastEpoch log.Epoch // the latest epoch in the log's list of epochs, or NoEpoch
 }
 
-// Bounds of the exponential backoff after an unusable response. A metadata change ends the backoff,
-// because it resolves most of the causes.
+// Bounds of the exponential backoff after an unusable response or a rejected write. A metadata change
+// ends the backoff, because it resolves most of the causes.
 const (
 	minFollowerBackoff = 5 * time.Millisecond
 	maxFollowerBackoff = 250 * time.Millisecond
@@ -49,7 +49,7 @@ type Follower struct {
 
 	lastAckedOffset    log.Offset    // the flushed offset sent in the latest request
 	lastFetchSequence  int64         // sequence number of the latest request for records; 0 if none was sent
-	backoff            time.Duration // the last backoff; zero after a usable response
+	backoff            time.Duration // the last backoff; zero after a successful write or a usable response without records
 	backoffUntil       time.Time     // no fetch is sent before this time
 	writePending       bool          // a disk write is pending, so LogWritten is the next input
 	fencedByNewerEpoch bool          // the leader has reported a newer leader epoch
@@ -133,6 +133,8 @@ func (f *Follower) handleLogWritten(now time.Time, in LogWritten) Output {
 		// have the same result.
 		out.Fault = &UnchangedError{ID: f.id, Offset: in.End}
 		out.Delay = f.backOff(now)
+	} else if f.writePending {
+		f.backoff = 0
 	}
 	f.writePending, f.recordsDeletedBelow = false, min(f.recordsDeletedBelow, in.End)
 	f.logStart, f.logEnd, f.lastEpoch, f.tombstonesRemovedBelow = in.Start, in.End, in.LastEpoch, in.Removed

@@ -45,9 +45,10 @@ func (f *Follower) handleFetchResponse(now time.Time, in Answered) Output {
 	var out Output
 	if len(data) > 0 {
 		out.Append, out.Lower = data, f.loweredTombstoneRemovalOffset(in.Answer)
-		f.writePending = true
+		f.writePending = true // the log may reject the write, so handleLogWritten resets the backoff
+	} else {
+		f.backoff = 0
 	}
-	f.backoff = 0
 	f.highWatermark = min(max(in.Answer.HighWatermark, f.logStart), end)
 	if in.Answer.Start > f.reportedLogStart() && in.Answer.Start <= f.highWatermark {
 		out.Start = new(in.Answer.Start)

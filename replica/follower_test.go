@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"encoding/hex"
+	"slices"
 	"testing"
 	"time"
 
@@ -296,6 +297,50 @@ func TestFollowerBacksOffAfterRejectedAppend(t *testing.T) {
 	require.Equal(t, minFollowerBackoff, out.Delay)
 	require.Equal(t, log.Offset(10), out.HighWatermark, "the high watermark must not cover unwritten records")
 	require.NoError(t, f.Check())
+}
+
+func TestFollowerBackoffGrowsWhileAppendsAreRejected(t *testing.T) {
+	var (
+		records  = fetchResponse(func(in *Answered) { in.Data = encodeBatch(10, 5, 3, "a") })
+		rejected = []Input{records, LogWritten{Start: 2, End: 10, Flushed: 9, LastEpoch: 4}}
+		appended = []Input{records, LogWritten{Start: 2, End: 13, Flushed: 9, LastEpoch: 5}}
+		empty    = []Input{fetchResponse(nil)}
+		failed   = []Input{errorResponse(partition.NotLeader, 0, 0)}
+
+		laterRecords = fetchResponse(func(in *Answered) {
+			in.Request.Fetch = 13
+			in.Request.LastEpoch = 5
+			in.Data = encodeBatch(13, 5, 1, "b")
+		})
+		laterRejected = []Input{laterRecords, LogWritten{Start: 2, End: 13, Flushed: 9, LastEpoch: 5}}
+	)
+	for _, test := range []struct {
+		name    string
+		fetches [][]Input
+		want    []time.Duration // the delay after each fetch, in milliseconds
+	}{
+		{"doubles up to the limit", slices.Repeat([][]Input{rejected}, 8), []time.Duration{5, 10, 20, 40, 80, 160, 250, 250}},
+		{"continues across error responses", [][]Input{failed, rejected, failed, rejected}, []time.Duration{5, 10, 20, 40}},
+		{"resets after a successful append", [][]Input{rejected, rejected, appended, laterRejected}, []time.Duration{5, 10, 0, 5}},
+		{"resets after a response without records", [][]Input{rejected, rejected, empty, rejected}, []time.Duration{5, 10, 0, 5}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			f := newTestFollower(nil)
+			now := testStartTime
+			var got []time.Duration
+			for _, inputs := range test.fetches {
+				_, ok := f.Request(now, 0, 1)
+				require.True(t, ok)
+				var out Output
+				for _, in := range inputs {
+					out = f.Step(now, in)
+				}
+				got = append(got, out.Delay/time.Millisecond)
+				now = now.Add(out.Delay)
+			}
+			require.Equal(t, test.want, got)
+		})
+	}
 }
 
 func TestTruncationLowersFlushedOffset(t *testing.T) {
