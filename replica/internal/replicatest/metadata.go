@@ -83,13 +83,14 @@ func (p *brokerProcess) Restore(index log.Offset, state []byte) error {
 	return nil
 }
 
-// RestoreOwn implements [quorum.Host].
+// RestoreOwn implements [quorum.Host]. It differs from Restore only for the snapshots of old releases, which
+// the simulator does not have.
 func (p *brokerProcess) RestoreOwn(index log.Offset, state []byte) error {
 	return p.Restore(index, state)
 }
 
 // TracksDeletions implements [quorum.Host].
-func (p *brokerProcess) TracksDeletions() bool { return false }
+func (p *brokerProcess) TracksDeletions() bool { return !p.dead && p.metadata.TracksDeletions() }
 
 // reconcileAllReplicas schedules a role update for all replicas.
 func (p *brokerProcess) reconcileAllReplicas() {
