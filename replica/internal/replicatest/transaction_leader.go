@@ -77,10 +77,10 @@ func (c *simReplica) checkForOrphans() {
 	}
 }
 
-// OrphanAborted passes the abort to the checker.
 func (h replicaCallbacks) OrphanAborted(t log.ProducerTransaction) {
-	h.c.p.w.checker.onOrphanAborted(h.c.model.partition, t)
+	h.c.p.w.checker.onOrphanAborted(h.c.model.partition, t, false)
 }
 
-// UnjoinedAborted does the same, because the checker knows which transactions have deferred their Join.
-func (h replicaCallbacks) UnjoinedAborted(t log.ProducerTransaction) { h.OrphanAborted(t) }
+func (h replicaCallbacks) UnjoinedAborted(t log.ProducerTransaction) {
+	h.c.p.w.checker.onOrphanAborted(h.c.model.partition, t, true)
+}
