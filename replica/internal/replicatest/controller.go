@@ -198,15 +198,16 @@ const cleanupInterval = 400 * time.Millisecond
 // runCleanup compacts the replicas of compacted topics, applies retention on the leaders of the
 // others, and reschedules itself.
 func (p *brokerProcess) runCleanup() {
+	p.syncTimeline()
 	for _, c := range p.replicas {
-		c.TrackRecordStorageTimes(c.now().Add(p.broker.clockSkew))
+		c.TrackRecordStorageTimes(c.now())
 		topic, ok := p.metadata.TopicByID(c.ID.Topic)
 		switch {
 		case !ok || c.Lost.Load():
 		case topic.Config.Compact:
 			c.compact()
 		case c.Role().Leads:
-			c.Retain(c.now().Add(p.broker.clockSkew), topic.Config, local.Bounds{})
+			c.Retain(c.now(), topic.Config, local.Bounds{})
 		}
 		if p.dead {
 			return

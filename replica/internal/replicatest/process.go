@@ -42,6 +42,7 @@ type brokerProcess struct {
 	invitations invitationModel
 	leaseExpiry time.Duration
 	links       *linkMonitor
+	timekeeper  timekeeper
 
 	quorumEngine *quorum.Engine
 	quorum       quorumState
@@ -76,6 +77,7 @@ func openBrokerProcess(b *simBroker) (*brokerProcess, error) {
 	}
 	p.invitations = newInvitationModel(w.now)
 	p.links = newLinkMonitor(p)
+	p.startTimeline()
 	p.tailCache = log.NewMemory(32 << 10)
 	p.removals = removal.NewQueue(p.handleRemovalError)
 	reserve := &bufferReserve{Disk: b.disk, removals: p.removals}

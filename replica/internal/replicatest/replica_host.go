@@ -5,12 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/internal/base/wallclock"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/internal/local"
-	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
 // replicaCallbacks implements [local.Host]. It uses events where a real broker uses goroutines and
@@ -194,12 +192,6 @@ func (h replicaCallbacks) Unread(from log.Offset, readErr error) {
 func (h replicaCallbacks) Damaged(err error) { h.c.markDamaged(err) }
 func (h replicaCallbacks) Offline(err error) { h.c.p.Offline(err) }
 func (h replicaCallbacks) Down() bool        { return h.c.p.dead }
-
-func (replicaCallbacks) WallClock() *wallclock.Clock               { return nil }
-func (replicaCallbacks) Timeline(now time.Time) retention.Timeline { return retention.NewTimeline(now) }
-func (replicaCallbacks) ObserveStorageTime(_, _ time.Time)         {}
-func (replicaCallbacks) ExportStorageTimes(*replica.FetchAnswer)   {}
-func (replicaCallbacks) KeepUnread(_, to log.Offset) log.Offset    { return to }
 
 func (replicaCallbacks) ClaimSpace(*local.Producer, log.Batch) (int, error) { return 0, nil }
 func (replicaCallbacks) ReleaseSpace(int)                                   {}
