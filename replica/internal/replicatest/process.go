@@ -82,6 +82,7 @@ func openBrokerProcess(b *simBroker) (*brokerProcess, error) {
 	p.removals = removal.NewQueue(p.handleRemovalError)
 	reserve := &bufferReserve{Disk: b.disk, removals: p.removals}
 	p.diskSpace = log.NewSpace(reserve, dataDir, reservedDiskBytes)
+	p.diskSpace.SetMargin(handlerSpaceBytes)
 	p.controller = control.New(control.Config{Session: sessionTimeout, Voters: len(w.config.voters), BalanceDelay: w.config.balanceDelay, SurvivorDelay: w.config.survivorDelay}, p.metadata)
 	var err error
 	p.dir, err = datadir.Open(datadir.Config{
@@ -114,6 +115,9 @@ var quorumDir = filepath.Join(dataDir, "quorum")
 
 // reservedDiskBytes is the disk space that the logs must leave free.
 const reservedDiskBytes = 32 << 10
+
+// handlerSpaceBytes is the margin above that reserve, in which a leader refuses new work.
+const handlerSpaceBytes = 4 << 10
 
 // retainedQuorumEntries is the number of quorum entries retained before a snapshot. It is small so
 // that a broker that was down for a while has to catch up from the snapshot.
