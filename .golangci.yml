@@ -100,7 +100,7 @@ linters:
   exclusions:
     generated: lax
     rules:
-      # Doc comments in a list may begin with "Name:", and those of aliases with "Deprecated:".
+      # Doc comments in a list may begin with "Name:".
       - linters: [revive]
         text: should be of the form
       - path: (examples|sqloffsets/billing|remote/rides)/

@@ -71,6 +71,28 @@ func TestImportsFollowTheLayers(t *testing.T) {
 	})
 }
 
+// engineFolders import only earlier ones, and internal/base. engineAdapters are below them, but use the root.
+var (
+	engineFolders  = []string{"log", "transport", "partition", "offsets", "group", "replica"}
+	engineAdapters = []string{"transport/kafka", "offsets/sqloffsets"}
+)
+
+func TestEngineFoldersImportOnlyEarlierOnes(t *testing.T) {
+	forEachImport(t, func(file, from, to string) {
+		own := slices.Index(engineFolders, topLevelDir(from))
+		if own < 0 || isEngineAdapter(from) || contains("internal/base", to) {
+			return
+		}
+		if !slices.Contains(engineFolders[:own+1], topLevelDir(to)) || isEngineAdapter(to) {
+			t.Errorf("%s imports %s; it may import only %v and internal/base", file, to, engineFolders[:own+1])
+		}
+	})
+}
+
+func isEngineAdapter(dir string) bool {
+	return slices.ContainsFunc(engineAdapters, func(adapter string) bool { return contains(adapter, dir) })
+}
+
 func TestRestrictedFoldersHaveOnlyTheirListedImporters(t *testing.T) {
 	forEachImport(t, func(file, from, to string) {
 		folder, importers := lookUpFolder(restrictedFolders, to)
