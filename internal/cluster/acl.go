@@ -18,11 +18,6 @@ const describeACLsTimeout = 5 * time.Second
 
 var errACLsOnKafka = responseError(partition.Unsupported, "this client cannot manage the ACLs of Apache Kafka; use Kafka's own tools")
 
-// A localPolicyView is the [View] of a broker's own client.
-type localPolicyView interface {
-	ACLs() (policy *acl.Policy, caughtUp bool)
-}
-
 // fetchedACLs is a dialled client's copy of the policy. It is valid while the metadata has the same cluster and
 // Image.ACLsChangedAt.
 type fetchedACLs struct {
@@ -38,8 +33,8 @@ type fetchedACLs struct {
 // Policy is cheap, and as recent as the client's metadata. It blocks until that metadata has been current once, and
 // while a dialled client fetches a changed policy, for which it needs Describe on the cluster.
 func (ac ACLClient) Policy(ctx context.Context) (*acl.Policy, error) {
-	if v, ok := ac.router.View.(localPolicyView); ok {
-		return ac.localPolicy(ctx, v)
+	if ac.router.LocalACLs != nil {
+		return ac.localPolicy(ctx)
 	}
 	if last := ac.router.acls.Load(); last == nil || last.cluster != ac.router.View.Cluster() {
 		if err := ac.router.Sync(ctx); err != nil { // the metadata may be from a broker with an old directory
@@ -50,13 +45,13 @@ func (ac ACLClient) Policy(ctx context.Context) (*acl.Policy, error) {
 	return ac.MetadataPolicy(ctx)
 }
 
-func (ac ACLClient) localPolicy(ctx context.Context, v localPolicyView) (*acl.Policy, error) {
-	policy, caughtUp := v.ACLs()
+func (ac ACLClient) localPolicy(ctx context.Context) (*acl.Policy, error) {
+	policy, caughtUp := ac.router.LocalACLs()
 	if caughtUp {
 		return policy, nil
 	}
 	err := ac.router.Await(ctx, OnController(), func() bool {
-		policy, caughtUp = v.ACLs()
+		policy, caughtUp = ac.router.LocalACLs()
 		return caughtUp
 	})
 	if err != nil {
@@ -81,8 +76,8 @@ func (ac ACLClient) List(ctx context.Context) (*acl.Policy, error) {
 // Cached is like [ACLClient.List], but only as recent as the client's metadata. self is the client's identity
 // if ACLs apply to it.
 func (ac ACLClient) Cached(ctx context.Context) (policy *acl.Policy, self *acl.Caller, err error) {
-	if v, ok := ac.router.View.(localPolicyView); ok {
-		policy, _ = v.ACLs()
+	if ac.router.LocalACLs != nil {
+		policy, _ = ac.router.LocalACLs()
 		return policy, nil, nil
 	}
 	fetched, err := ac.fetchACLs(ctx)

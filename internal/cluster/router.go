@@ -17,6 +17,7 @@ import (
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/acl"
 	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/transport"
 )
@@ -54,6 +55,8 @@ type Router struct {
 	BufferLocally BufferedAppender
 	// CompactLocally compacts that broker's replica of a partition at once, for package samsatest.
 	CompactLocally func(ctx context.Context, id partition.ID, upTo log.Offset, after time.Duration) error
+	// LocalACLs returns that broker's policy, and whether it has been current. It is nil for a dialled client.
+	LocalACLs func() (policy *acl.Policy, caughtUp bool)
 	// Clock is that broker's wall clock, or nil for a dialled client.
 	Clock *wallclock.Clock
 	// MaxTransactionTimeout is that broker's limit, or 0 for a dialled client.

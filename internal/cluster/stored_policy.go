@@ -13,15 +13,15 @@ import (
 // policy in that same metadata, however old, so that a cluster without a quorum can be diagnosed. Records,
 // groups, transactions and all changes need a policy that has been current.
 func (ac ACLClient) StoredPolicy() (policy *acl.Policy, current bool) {
-	if v, ok := ac.router.View.(localPolicyView); ok {
-		return v.ACLs()
+	if ac.router.LocalACLs != nil {
+		return ac.router.LocalACLs()
 	}
 	return nil, false
 }
 
 // MetadataPolicy is [ACLClient.StoredPolicy] for any client. It needs no controller.
 func (ac ACLClient) MetadataPolicy(ctx context.Context) (*acl.Policy, error) {
-	if _, local := ac.router.View.(localPolicyView); !local && !ac.router.View.Image().ACLsEnforced {
+	if ac.router.LocalACLs == nil && !ac.router.View.Image().ACLsEnforced {
 		return nil, nil
 	}
 	policy, _, err := ac.Cached(ctx)

@@ -465,3 +465,6 @@ func laterOf(a, b time.Time) time.Time {
 	}
 	return a
 }
+
+func (testPeers) Undisturbed() context.Context { return nil }
+func (testPeers) SilenceLimit() time.Duration  { return 0 }

@@ -179,7 +179,7 @@ func (f *fetcher) beginPoll(r *fetchRound) *idle.Poll {
 		previous = nil
 	}
 	timeout := f.loops[replica.Incremental].limitsAtCallStart.Limit() + f.cfg.FetchWait + f.slack()
-	f.lastPoll = idle.NewPoll(r.ctx, timeout, idle.ConditionOf(f.peers), previous)
+	f.lastPoll = idle.NewPoll(r.ctx, timeout, f.peers.Undisturbed, previous)
 	return f.lastPoll
 }
 

@@ -196,7 +196,7 @@ func (n *Node) probeContext(p connectivity.Probe, queueing time.Duration) (conte
 		return context.WithTimeout(n.ctx, timeout)
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, timeout+queueing)
-	if idle.SilenceLimitOf(n.peers) == 0 {
+	if n.peers.SilenceLimit() == 0 {
 		n.workers.Go(func() {
 			if sleep.For(ctx, timeout) && n.ping(ctx, p.To, queueing) == nil {
 				cancel()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -42,6 +43,8 @@ type Message struct {
 
 // Peers sends requests to other brokers by address. It must be safe for concurrent use.
 type Peers interface {
+	idle.Link
+	idle.SilenceDetector
 	Call(ctx context.Context, addr string, m Message) (Message, error)
 	// Direct reports whether a call to addr is only a function call within this process. The node
 	// may then bypass Call.

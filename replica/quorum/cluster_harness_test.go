@@ -69,7 +69,8 @@ type fakeTransport struct {
 	addr string
 }
 
-func (e fakeTransport) SilenceLimit() time.Duration { return e.net.silence }
+func (e fakeTransport) Undisturbed() context.Context { return nil }
+func (e fakeTransport) SilenceLimit() time.Duration  { return e.net.silence }
 
 func (e fakeTransport) Call(ctx context.Context, addr string, msg []byte) ([]byte, error) {
 	q, lost := e.net.route(e.addr, addr, msg)
@@ -250,3 +251,12 @@ func (f applyFunc) Snapshot() ([]byte, error) { return nil, errors.New("no snaps
 func (f applyFunc) TracksDeletions() bool                   { return false }
 func (f applyFunc) RestoreOwn(i log.Offset, s []byte) error { return f.Restore(i, s) }
 func (f applyFunc) Restore(log.Offset, []byte) error        { return errors.New("no snapshots here") }
+
+// noPeers is the transport of a broker that reaches no other.
+type noPeers struct{}
+
+func (noPeers) Call(context.Context, string, []byte) ([]byte, error) {
+	return nil, errors.New("no peers")
+}
+func (noPeers) Undisturbed() context.Context { return nil }
+func (noPeers) SilenceLimit() time.Duration  { return 0 }

@@ -99,7 +99,7 @@ func TestRaftPanicStopsVoterButNotProcess(t *testing.T) {
 
 func TestRequestsBlockUntilQuorumIsRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q, err := Open(Config{Self: 1, Directory: testDirectoryID(1), Dir: "d", Voters: testVoters(3)}, nil, applyFunc(func(log.Offset, []byte) {}))
+		q, err := Open(Config{Self: 1, Directory: testDirectoryID(1), Dir: "d", Voters: testVoters(3)}, noPeers{}, applyFunc(func(log.Offset, []byte) {}))
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

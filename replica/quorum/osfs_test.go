@@ -14,7 +14,7 @@ import (
 // call stop.
 func startSoleVoter(tb testing.TB, cfg Config, apply func(log.Offset, []byte)) (q *Quorum, stop func()) {
 	cfg.Self, cfg.Directory = 1, partition.UUID{1}
-	q, err := Open(cfg, nil, applyFunc(apply))
+	q, err := Open(cfg, noPeers{}, applyFunc(apply))
 	require.NoError(tb, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -114,15 +114,15 @@ const reliableAfter = time.Minute
 
 func (r *engineRunner) hasReliableNetwork() bool {
 	peers := r.quorum.peers
-	return idle.SilenceLimitOf(peers) > 0 || !idle.IsUndisturbed(peers) && time.Since(r.reliableSince) >= reliableAfter
+	return peers.SilenceLimit() > 0 || !idle.IsUndisturbed(peers) && time.Since(r.reliableSince) >= reliableAfter
 }
 
 // quiesceAsLeader stops the ticks of all voters if it can, in the place of a tick. The last heartbeats
 // have been answered by then.
 func (r *engineRunner) quiesceAsLeader() bool {
-	e, link := r.engine, idle.ConditionOf(r.quorum.peers)
+	e, link := r.engine, r.quorum.peers.Undisturbed
 	state := r.quiescence.state
-	if link == nil || link() == nil || !r.mayQuiesce(state, (settledElectionTimeouts+1)*e.cfg.ElectionTicks) || !e.followersHaveCaughtUp() {
+	if link() == nil || !r.mayQuiesce(state, (settledElectionTimeouts+1)*e.cfg.ElectionTicks) || !e.followersHaveCaughtUp() {
 		return false
 	}
 	r.quiescence.settledTicks -= e.cfg.ElectionTicks // the delay until the next attempt

@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/busy"
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -30,6 +31,8 @@ type Voter struct {
 // at addr and returns the response. It is called concurrently. After an error, msg may or may not
 // have been delivered. Neither side may modify the bytes after passing them on.
 type Peers interface {
+	idle.Link
+	idle.SilenceDetector
 	Call(ctx context.Context, addr string, msg []byte) ([]byte, error)
 }
 

@@ -385,14 +385,14 @@ func TestProposeFailsForEmptyOrOversizedEntryAndAfterShutdown(t *testing.T) {
 }
 
 func TestOpenReportsAllConfigErrors(t *testing.T) {
-	_, err := Open(Config{Self: 0, Tick: -1, ElectionTicks: 1, Voters: []Voter{{ID: 2}, {ID: 2, Addr: "b"}}}, nil, nil)
+	_, err := Open(Config{Self: 0, Tick: -1, ElectionTicks: 1, Voters: []Voter{{ID: 2}, {ID: 2, Addr: "b"}}}, noPeers{}, nil)
 	for _, want := range []string{"Self is 0", "Directory is zero", "Tick is", "ElectionTicks is 1", "2 twice", "bad address for 2", "does not hold Self"} {
 		require.ErrorContains(t, err, want)
 	}
 }
 
 func TestQuorumCanBeClosedBeforeItRuns(t *testing.T) {
-	q, err := Open(Config{Self: 1, Directory: partition.UUID{1}, Dir: "d"}, nil, applyFunc(func(log.Offset, []byte) {}))
+	q, err := Open(Config{Self: 1, Directory: partition.UUID{1}, Dir: "d"}, noPeers{}, applyFunc(func(log.Offset, []byte) {}))
 	require.NoError(t, err)
 	require.NoError(t, q.Close())
 	require.NoError(t, q.Close())

@@ -28,13 +28,9 @@ func ConditionOf(endpoint any) Condition {
 	return nil
 }
 
-// IsUndisturbed reports whether the calls of an endpoint to its peers are function calls now. A link that is [Always]
+// IsUndisturbed reports whether the calls of a link to its peers are function calls now. A link that is [Always]
 // undisturbed vouches only for the calls to itself.
-func IsUndisturbed(endpoint any) bool {
-	link, ok := endpoint.(Link)
-	if !ok {
-		return false
-	}
+func IsUndisturbed(link Link) bool {
 	period := link.Undisturbed()
 	return period != nil && period != Always()
 }
