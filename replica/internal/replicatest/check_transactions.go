@@ -126,11 +126,11 @@ func (o *invariantChecker) mayHaveOrphans(p *partitionModel) bool {
 	return p.historyVersion > 0 || p.lostMarker || p.deleted || o.coordinatorLostData()
 }
 
-// onOrphanAborted checks that rule T9 was needed only because data was lost, or a Join was deferred (I23). Unless
-// the leader reports the transaction as unjoined, a broker logs that data was lost, which must then be true.
-func (o *invariantChecker) onOrphanAborted(p *partitionModel, t log.ProducerTransaction, asUnjoined bool) {
+// onOrphanAborted checks that rule T9 was needed only because data was lost, or a Join was deferred (I23).
+// The second cause counts only if mayBeUnjoined is set.
+func (o *invariantChecker) onOrphanAborted(p *partitionModel, t log.ProducerTransaction, mayBeUnjoined bool) {
 	o.counts.Orphans++
-	isUnjoined := asUnjoined && o.w.transactions.deferredIdentities[txn.Identity{ID: t.ProducerID, Epoch: t.ProducerEpoch}]
+	isUnjoined := mayBeUnjoined && o.w.transactions.deferredIdentities[txn.Identity{ID: t.ProducerID, Epoch: t.ProducerEpoch}]
 	if !o.mayHaveOrphans(p) && !isUnjoined {
 		o.w.reportViolation("I23", "the transaction of producer %d at %d of %s is aborted as an orphan, and no data was lost", t.ProducerID, t.First, p.name)
 	}

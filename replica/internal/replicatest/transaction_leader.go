@@ -77,8 +77,10 @@ func (c *simReplica) checkForOrphans() {
 	}
 }
 
+// OrphanAborted makes a broker log a lost marker, so a deferred Join does not justify it. The exception is a partition
+// that has had an unclean election, because its leader cannot know whether that has lost records.
 func (h replicaCallbacks) OrphanAborted(t log.ProducerTransaction) {
-	h.c.p.w.checker.onOrphanAborted(h.c.model.partition, t, false)
+	h.c.p.w.checker.onOrphanAborted(h.c.model.partition, t, h.c.State.LossyEpoch > 0)
 }
 
 func (h replicaCallbacks) UnjoinedAborted(t log.ProducerTransaction) {
