@@ -367,7 +367,9 @@ func TestFetchersLoseNoRecordsUnderFaults(t *testing.T) {
 // even if the loop has never made a call.
 func TestPendingFollowerAckIsDroppedWhenReplicaIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFetcher(newSharedNodeState(&Config{FetchWait: time.Second, CallTimeout: time.Second}, true), 1)
+		shared := newSharedNodeState(&Config{FetchWait: time.Second, CallTimeout: time.Second}, true)
+		shared.peers = testPeers{}
+		f := newFetcher(shared, 1)
 		f.syncsAreSlow = func() bool { return true }
 		m, _ := f.scheduler.Follow(time.Now(), partition.ID{}, &Replica{})
 		require.True(t, f.scheduler.Ack(m, false).Start[replica.Ack])
