@@ -70,7 +70,7 @@ var mistakes = []overlay.Bug{
 	{Name: "the gap follows the restored point only", Rules: "offsets", Seed: 1, Flags: "-steps=loss",
 		Edits: replace("restore_plan.go", "raise(cmp.Or(p.head.point, p.point))", "if false { @ }")},
 	{Name: "a restore releases its topics before the adoption", Rules: "result owner", Seed: 1, Flags: "-steps=loss,loss",
-		Edits: replace("restore_load.go", "return p.adopt(", "_ = p.router.FinishRestore(ctx, p.mark); @")},
+		Edits: replace("restore_load.go", "return p.adopt(", "_ = p.router.Backups().FinishRestore(ctx, p.mark); @")},
 	{Name: "the key index ignores checksums", Rules: "lookup", Seed: 1, Flags: "-steps=traffic,broker,traffic",
 		Edits: overlay.Replace("replica/internal/keyindex/run_reader.go", "number != r.verified &&", "false &&")},
 }
