@@ -14,9 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
@@ -130,17 +132,31 @@ func (b *decayingBroker) requireIntact() {
 	require.Empty(b, b.problems())
 }
 
+// saveUpgradeProgress writes a file that a new broker has only if its first save precedes the cluster's first entry.
+func (b *decayingBroker) saveUpgradeProgress() {
+	progress := upgrade.Progress{Level: partition.NewestLevel, StartCount: 1}
+	path := filepath.Join(b.cfg.Dir, upgrade.FileName)
+	require.NoError(b, log.WriteFile(b.disk, path, upgrade.FileMagic, upgrade.FileVersion, progress.Encode()))
+}
+
 // forEachBrokerFile runs test with a new broker for each file that exists after prepare.
 func forEachBrokerFile(t *testing.T, prepare func(*decayingBroker), test func(b *decayingBroker, path string)) {
 	var files []string
-	withDecayingBroker(t, samsa.Config{}, func(b *decayingBroker) { prepare(b); files = b.files("") })
+	withPreparedBroker := func(t *testing.T, use func(*decayingBroker)) {
+		withDecayingBroker(t, samsa.Config{}, func(b *decayingBroker) {
+			b.saveUpgradeProgress()
+			prepare(b)
+			use(b)
+		})
+	}
+	withPreparedBroker(t, func(b *decayingBroker) { files = b.files("") })
 	require.Subset(t, files, []string{"broker", "lives", filepath.Join("trimmed-0", "bounds")})
 	for _, path := range files {
 		if strings.HasPrefix(path, topics.Offsets) && filepath.Base(path) == "partition" {
 			continue // these labels are many, and like any other
 		}
 		t.Run(path, func(t *testing.T) {
-			withDecayingBroker(t, samsa.Config{}, func(b *decayingBroker) { prepare(b); test(b, path) })
+			withPreparedBroker(t, func(b *decayingBroker) { test(b, path) })
 		})
 	}
 }
