@@ -120,14 +120,17 @@ func (in *inspector) failingFor(retrying bool) time.Duration {
 	return age
 }
 
+// jobActivity leaves an attempt that starts at this instant to the next heartbeat. In virtual time, the
+// report would otherwise depend on the order of goroutines, and could show a call that took no time as running.
 func (in *inspector) jobActivity() *diagnostics.Activity {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	now := time.Now()
 	activity := &diagnostics.Activity{Outputs: in.outbox.outputDigests()}
 	for _, s := range in.partitions {
 		s.window.VisitAttempted(func(it *window.Item, offset samsa.Offset, started time.Time, job *backlog.Job) {
 			rec := diagnostics.Record{Topic: s.tp.Topic, Partition: s.tp.Partition, Offset: offset}
-			if !started.IsZero() {
+			if !started.IsZero() && started.Before(now) {
 				activity.AddAttempt(rec, diagnostics.Attempt{
 					Started: started.UnixMilli(), Failed: it.Attempt - 1, Stored: job != nil, Retried: job != nil && job.State() != backlog.State{},
 				})

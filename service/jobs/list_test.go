@@ -51,6 +51,19 @@ func TestListShowsErrorOfShortRetry(t *testing.T) {
 	})
 }
 
+// In virtual time, these attempts start at the same instants as the member's heartbeats.
+func TestListNeverShowsAttemptThatTookNoTimeAsRunning(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.config.Attempts, f.config.Backoff = -1, func(int) time.Duration { return time.Second }
+		defer f.start()()
+		f.send("a fail")
+		for range 100 {
+			settle()
+			require.Equal(f, jobs.Retrying, f.job("fail").State)
+		}
+	})
+}
+
 func TestLastErrorSurvivesRestartAndInterruptedAttempt(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("a fail")
