@@ -30,6 +30,7 @@ func TestRemovalAbortsTheTransactionsOfAllIDsOfTheMember(t *testing.T) {
 	f.SetMember("g", "other", false)
 	f.SetMember("other", "m", false)
 	f.CheckOwners(f.now)
+	f.BrokersChanged(f.now, []partition.Broker{{ID: 1, Directory: ownerHome.Directory, Incarnation: ownerHome.Incarnation}})
 	require.NotContains(t, f.events, "aborted first")
 
 	f.SetMember("g", "m", false)
