@@ -77,6 +77,7 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModel$", Seeds: 30, Bug
 	{Name: "D9: a reset drops the jobs whose records are deleted", Rules: "lost",
 		Edits: overlay.Replace("service/internal/backlog/replay.go", "return rescue", "return discard")},
 	{Name: "D9: a reset keeps the jobs whose records are read again", Rules: "once",
+		Flags: "-test.timeout=1m", // this bug can also keep a partition restarting, while virtual time stands still
 		Edits: overlay.Replace("service/internal/backlog/replay.go", "p.Source < t.SourceStart && ", "")},
 	{Name: "D9: a new owner runs the jobs of a key in reverse", Rules: "order",
 		Edits: overlay.Replace("service/internal/backlog/replay.go", "cmp.Compare(a.Source, b.Source)", "cmp.Compare(b.Source, a.Source)")},
