@@ -400,11 +400,12 @@ func (c *Coordinator) computeTargetAssignment() {
 	c.writeRecord(EpochRecord{Epoch: c.groupEpoch + 1, Changed: c.now.UnixMilli()})
 	subscribers := make([]Subscriber, 0, len(c.memberIDs))
 	for _, id := range c.memberIDs {
-		m := c.members[id]
-		subscribers = append(subscribers, Subscriber{
-			Member: id, Instance: m.options.Instance, Client: m.record.Client, Rack: m.record.Rack,
-			Topics: m.record.Topics, Target: m.targetAssignment,
-		})
+		if m := c.members[id]; m.acceptsPartitions() {
+			subscribers = append(subscribers, Subscriber{
+				Member: id, Instance: m.options.Instance, Client: m.record.Client, Rack: m.record.Rack,
+				Topics: m.record.Topics, Target: m.targetAssignment,
+			})
+		}
 	}
 	name := c.majorityAssignorName()
 	targets, err := assignGroupPartitions(c.group, c.withHomes(c.cfg.assignorByName(name)), subscribers, c.topics)
@@ -412,9 +413,13 @@ func (c *Coordinator) computeTargetAssignment() {
 		c.stepOutput.Fault = fmt.Errorf("assignor %q: %w", name, err)
 		targets = previousTargetAssignments(subscribers, c.topics)
 	}
-	for i, id := range c.memberIDs {
-		if !slices.Equal(targets[i], c.members[id].targetAssignment) {
-			c.writeRecord(TargetRecord{Member: id, Partitions: targets[i]})
+	for _, id := range c.memberIDs {
+		var target []partition.ID
+		if c.members[id].acceptsPartitions() {
+			target, targets = targets[0], targets[1:]
+		}
+		if !slices.Equal(target, c.members[id].targetAssignment) {
+			c.writeRecord(TargetRecord{Member: id, Partitions: target})
 		}
 	}
 	c.writeRecord(TargetEpochRecord{Epoch: c.groupEpoch})

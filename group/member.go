@@ -32,6 +32,7 @@ type member struct {
 	diagnostics             string           // from the latest heartbeat
 	reportedHost            string           // from the latest heartbeat
 	spec                    subscriptionSpec // from the latest heartbeat
+	incremental, stopping   bool             // from the latest heartbeat
 }
 
 // instanceID returns the member's static instance ID, if it has one.
@@ -59,6 +60,9 @@ func (m *member) mayOwnAnyPartition(ids []AssignedPartition) bool {
 	})
 }
 
+// acceptsPartitions is false for a member that is stopping. A static one holds its partitions for its successor.
+func (m *member) acceptsPartitions() bool { return !m.stopping || m.options.Instance != "" }
+
 // mayCommit reports whether the member may commit to the partition with the given epoch. It may if
 // it has held the partition continuously since that epoch.
 func (m *member) mayCommit(id partition.ID, epoch MemberEpoch) bool {
@@ -80,7 +84,12 @@ func (c *Coordinator) sessionTimeout(m *member) time.Duration {
 // newRevokeDeadline returns when to fence a member that is asked now to revoke partitions. The
 // member itself allows only the rebalance timeout. If the response is lost, however, it does not
 // learn of the revocation, and may keep consuming until its lease expires.
+//
+// A stopping member has no deadline. It limits its own stop, which may take longer than a rebalance.
 func (c *Coordinator) newRevokeDeadline(m *member) time.Time {
+	if m.stopping {
+		return time.Time{}
+	}
 	return c.now.Add(max(c.rebalanceTimeout(m), c.sessionTimeout(m)))
 }
 
@@ -205,6 +214,7 @@ func (c *Coordinator) handleJoin(token uint64, m *member, r *HeartbeatRequest, t
 	m.reportedOwnedPartitions, m.ownedPartitionsUnknown, m.instanceIDClaimants = nil, false, nil
 	m.reportedHost = r.Host
 	c.updateSubscriptionSpec(m, r)
+	c.updateHandoverMode(m, r)
 	// No assignment has version -1, so the response to a join always includes the assignment.
 	m.delayedHeartbeat = &delayedHeartbeat{requestToken: token, assignmentVersion: -1, assignmentAcknowledged: true}
 }
@@ -233,6 +243,7 @@ func (c *Coordinator) handleRegularHeartbeat(token uint64, m *member, r *Heartbe
 	m.diagnostics = r.Diagnostics
 	m.reportedHost = r.Host
 	c.updateSubscriptionSpec(m, r)
+	c.updateHandoverMode(m, r)
 	rec := c.mergeMemberRecord(m.record, r)
 	if !slices.Equal(rec.Topics, m.record.Topics) {
 		c.needsRebalance = true
@@ -258,14 +269,27 @@ func (c *Coordinator) handleRegularHeartbeat(token uint64, m *member, r *Heartbe
 	}
 }
 
+// updateHandoverMode applies the request's Incremental and Stopping.
+func (c *Coordinator) updateHandoverMode(m *member, r *HeartbeatRequest) {
+	m.incremental, m.stopping = r.Incremental, r.Stopping
+	if m.stopping {
+		m.revokeDeadline = time.Time{}
+	}
+	if !m.acceptsPartitions() && len(m.targetAssignment) > 0 {
+		c.needsRebalance = true
+	}
+}
+
 // heartbeatResponse builds the response for a member that has applied the given assignment version.
 func (c *Coordinator) heartbeatResponse(m *member, version Version) HeartbeatResponse {
 	r := HeartbeatResponse{
 		Epoch:      m.currentAssignment.Epoch,
 		IntervalMs: int32(c.heartbeatInterval(m).Milliseconds()),
 		SessionMs:  int32(c.sessionTimeout(m).Milliseconds()),
+
+		Incremental: m.incremental,
 	}
-	if m.currentAssignment.State == Unrevoked {
+	if m.currentAssignment.State == Unrevoked && !m.stopping {
 		r.RebalanceMs = int32(c.rebalanceTimeout(m).Milliseconds())
 	}
 	if version != m.currentAssignment.Version {

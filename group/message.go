@@ -75,6 +75,12 @@ type (
 		// StartTime is the timestamp, in Unix milliseconds, at which the member starts in a partition
 		// without a commit. It is 0 if the member does not start by time.
 		StartTime int64
+		// Incremental asks the coordinator to move the member's partitions one by one; see Assignment. Like
+		// Stopping, it is in every heartbeat, and is not stored.
+		Incremental bool
+		// Stopping means that an incremental member starts no more work, and will leave. It keeps its
+		// subscription, and has no rebalance timeout. Unless it is static, all its partitions are revoked.
+		Stopping bool
 	}
 
 	// HeartbeatResponse is the response to a HeartbeatRequest. If Code is OK, Epoch is the member's
@@ -92,10 +98,12 @@ type (
 		RebalanceMs int32
 		Assignment  *Assignment
 		Reason      string // explains an error Code to the user; may be empty
+		Incremental bool   // confirms HeartbeatRequest.Incremental, which Kafka and release 0.9.0 ignore
 	}
 
 	// Assignment lists the partitions that a member may hold. The member must revoke all others,
-	// and report that, before it gets more.
+	// and report that, before it gets more. An incremental member may report each revocation by itself. It
+	// gets more meanwhile, and that can include a partition which it is still revoking.
 	Assignment struct {
 		Version    Version
 		Partitions []partition.ID // sorted by offsets.CompareID
@@ -216,6 +224,9 @@ func (m *HeartbeatRequest) Encode(w *wire.Writer) {
 	if m.StartTime != 0 {
 		w.Field(4, func(w *wire.Writer) { w.Int64(m.StartTime) })
 	}
+	if m.Incremental {
+		w.Field(5, func(w *wire.Writer) { w.Bool(m.Stopping) })
+	}
 }
 
 // DecodeHeartbeatRequest decodes a whole message.
@@ -249,6 +260,8 @@ func DecodeHeartbeatRequest(b []byte) (HeartbeatRequest, error) {
 			m.Patterns = decodeStrings(r, maxTopics)
 		case 4:
 			m.StartTime = r.Int64()
+		case 5:
+			m.Incremental, m.Stopping = true, r.Bool()
 		}
 	})
 	return m, err
@@ -279,6 +292,9 @@ func (m *HeartbeatResponse) Encode(w *wire.Writer) {
 			w.String(m.Reason)
 		}
 	})
+	if m.Incremental {
+		w.Field(3, func(w *wire.Writer) { w.Bool(true) })
+	}
 }
 
 // DecodeHeartbeatResponse decodes a whole message.
@@ -300,6 +316,8 @@ func DecodeHeartbeatResponse(b []byte) (HeartbeatResponse, error) {
 			m.Reason = r.String(maxDecodedNameBytes)
 		case 2:
 			m.Code, m.Reason = partition.Code(r.Int16()), ""
+		case 3:
+			m.Incremental = r.Bool()
 		}
 	})
 	return m, err

@@ -34,6 +34,15 @@ var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
 		Edits: overlay.Replace("group/service.go", "t.trackMember(group, rec)", "if false { @ }")},
 	{Name: "a member of an earlier release gets a stale offset", Test: "FetchListsPendingOffsetsOnlyOnRequest",
 		Edits: overlay.Replace("group/coordinator.go", "&& !r.AcceptPending", "&& false")},
+
+	{Name: "a partition moves while its incremental member holds it", Test: "Simulation",
+		Edits: overlay.Replace("group/reconcile.go", "next.Pending = append(next.Pending, g)", "_ = g")},
+	{Name: "a released partition returns with its former epoch", Test: "KeepsReturnedOnes",
+		Edits: overlay.Replace("group/reconcile.go", "AssignedPartition{ID: id, Epoch: next.Epoch}", "AssignedPartition{ID: id, Epoch: min(next.Epoch, 2)}")},
+	{Name: "a stopping member is fenced", Test: "IsNotFenced",
+		Edits: overlay.Replace("group/member.go", "m.incremental, m.stopping = r.Incremental, r.Stopping", "m.incremental, m.stopping = r.Incremental, false")},
+	{Name: "a partition that was taken away again is resumed", Test: "IncrementalSession",
+		Edits: overlay.Replace("group/session.go", "intersectPartitions(resumed, s.assignedPartitions)", "resumed")},
 }}
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }

@@ -12,13 +12,12 @@ import (
 // whether that freed any partitions. It is called only for a member that has confirmed its current
 // state or is away, so a member is never more than one epoch behind.
 func (c *Coordinator) reconcileMember(m *member) (freed bool) {
-	switch m.currentAssignment.State {
-	case Stable:
-		if m.currentAssignment.Epoch == MemberEpoch(c.targetEpoch) {
-			return false
-		}
-		return c.advanceMemberAssignment(m, m.currentAssignment.Epoch)
-	case Unrevoked:
+	switch current := &m.currentAssignment; {
+	case current.State == Stable && current.Epoch == MemberEpoch(c.targetEpoch):
+		return false
+	case m.incremental && !m.options.Away:
+		return c.advanceIncrementally(m)
+	case current.State == Unrevoked:
 		if m.mayOwnAnyPartition(m.currentAssignment.Pending) {
 			return false
 		}
@@ -46,12 +45,41 @@ func (c *Coordinator) advanceMemberAssignment(m *member, provisional MemberEpoch
 	}
 	if len(revoke) > 0 && m.mayOwnAnyPartition(revoke) {
 		next.State, next.Pending = Unrevoked, revoke
-		m.revokeDeadline = c.newRevokeDeadline(m)
 	} else {
 		next.Epoch = MemberEpoch(c.targetEpoch)
 		next.State = c.assignUnownedPartitions(m, &next)
-		m.revokeDeadline = time.Time{}
 	}
+	return c.writeMemberAssignment(m, next)
+}
+
+// advanceIncrementally is advanceMemberAssignment for a member that reaches the assignment epoch at once, even
+// while it is revoking partitions. Those are never in the target of its epoch. So one that it has released
+// returns only with a later epoch, which fences its earlier commits.
+func (c *Coordinator) advanceIncrementally(m *member) (freed bool) {
+	current := &m.currentAssignment
+	next := CurrentRecord{Member: m.record.Member, Epoch: MemberEpoch(c.targetEpoch), Previous: current.Previous}
+	held := slices.Concat(current.Assigned, current.Pending)
+	slices.SortFunc(held, compareAssignedPartitions)
+	inTarget := partitionSearch(m.targetAssignment)
+	for i, g := range held {
+		switch {
+		case !m.mayOwnAnyPartition(held[i : i+1]):
+		case inTarget(g.ID): // it keeps the partition's epoch, because its commits may be in flight
+			next.Assigned = append(next.Assigned, g)
+		default:
+			next.Pending = append(next.Pending, g)
+		}
+	}
+	next.State = c.assignUnownedPartitions(m, &next)
+	if len(next.Pending) > 0 {
+		next.State = Unrevoked
+	}
+	return c.writeMemberAssignment(m, next)
+}
+
+// writeMemberAssignment writes the member's next state if that differs from the current one, and
+// reports whether it has freed any partitions.
+func (c *Coordinator) writeMemberAssignment(m *member, next CurrentRecord) (freed bool) {
 	if next.Epoch != m.currentAssignment.Epoch {
 		next.Previous = m.currentAssignment.Epoch
 	}
@@ -64,6 +92,10 @@ func (c *Coordinator) advanceMemberAssignment(m *member, provisional MemberEpoch
 		unionPartitions(partitionIDs(next.Assigned), partitionIDs(next.Pending))))
 	next.Version++
 	c.writeRecord(next)
+	m.revokeDeadline = time.Time{}
+	if next.State == Unrevoked { // the member restarts its own deadline with each version
+		m.revokeDeadline = c.newRevokeDeadline(m)
+	}
 	m.reportedOwnedPartitions, m.ownedPartitionsUnknown = nil, !m.options.Away // it has not seen this version yet
 	return kept < held
 }

@@ -14,7 +14,7 @@ import (
 
 // isRoutine reports whether the step that has just handled in is routine.
 func (c *Coordinator) isRoutine(in Input) bool {
-	if !c.Used() || slices.ContainsFunc(c.stepOutput.Records, changesGroup) {
+	if !c.Used() || c.needsRebalance || slices.ContainsFunc(c.stepOutput.Records, changesGroup) {
 		return false
 	}
 	switch in := in.(type) {

@@ -41,6 +41,9 @@ func formatSessionOutput(out SessionOutput) string {
 	if out.Revoke != nil {
 		add("revoke %s", formatPartitionIDs(out.Revoke))
 	}
+	if out.Returned != nil {
+		add("returned %s", formatPartitionIDs(out.Returned))
+	}
 	if out.Assigned != nil {
 		add("assigned %s", formatPartitionIDs(out.Assigned))
 	}

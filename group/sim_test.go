@@ -48,6 +48,7 @@ type sim struct {
 	membersCreated      int
 	rejectedMembers     int // members rejected because their instance ID was in use
 	parkedHeartbeats    int
+	resumedPartitions   int
 	instanceIDTakeovers int // members that took over an instance ID
 }
 
@@ -64,6 +65,8 @@ type simMember struct {
 	dead              bool
 	suspended         bool
 	leaving           bool
+	stopping          bool
+	draining          map[partition.ID]int        // the number of each partition's present revocation
 	position          map[partition.ID]log.Offset // per assigned partition; absent until the commit is fetched
 	commitSequence    int64
 	nextTickAt        time.Time
@@ -302,7 +305,7 @@ func (m *sim) registerReplyHandler(f func(any)) uint64 {
 
 func (m *sim) addMember() {
 	m.membersCreated++
-	x := &simMember{id: fmt.Sprintf("m%d", m.membersCreated), position: map[partition.ID]log.Offset{}}
+	x := &simMember{id: fmt.Sprintf("m%d", m.membersCreated), position: map[partition.ID]log.Offset{}, draining: map[partition.ID]int{}}
 	if b := m.rng.IntN(2 * len(m.brokers)); b < len(m.brokers) {
 		x.hostBrokerProcess = Home{Broker: m.brokers[b].ID, Directory: m.brokers[b].Directory, Incarnation: m.brokers[b].Incarnation}
 	}
@@ -317,8 +320,8 @@ func (m *sim) addMember() {
 	}
 	x.session = NewSession(SessionConfig{
 		Group: "g", Member: x.id, Topics: names, Home: x.hostBrokerProcess, Seen: log.Offset(m.membersCreated), Instance: x.instanceID,
-		Assignor: []string{"", "range", "roundrobin"}[m.rng.IntN(3)],
-		Session:  time.Duration(6+m.rng.IntN(10)) * time.Second, Rebalance: time.Duration(4+m.rng.IntN(10)) * time.Second,
+		Assignor: []string{"", "range", "roundrobin"}[m.rng.IntN(3)], Incremental: m.withProbability(60),
+		Session: time.Duration(6+m.rng.IntN(10)) * time.Second, Rebalance: time.Duration(4+m.rng.IntN(10)) * time.Second,
 	})
 	m.members = append(m.members, x)
 	m.stepMember(x, Tick{})
@@ -330,13 +333,19 @@ func (m *sim) stepMember(x *simMember, in SessionInput) {
 	}
 	m.renewLease(x)
 	out := x.session.Step(m.now, in)
-	for _, id := range slices.Concat(out.Lost, out.Revoke) {
-		if slices.Contains(out.Lost, id) {
-			delete(x.position, id)
-		}
+	for _, id := range out.Lost {
+		delete(x.position, id)
+		delete(x.draining, id)
 	}
-	if len(out.Revoke) > 0 {
+	if x.session.Incremental() {
+		for _, id := range out.Revoke {
+			m.drain(x, id)
+		}
+	} else if len(out.Revoke) > 0 {
 		m.scheduleAfter(m.randomDuration(m.maxRevocationTime()), func() { m.finishRevocation(x, out.Revoke) })
+	}
+	for _, id := range out.Returned {
+		m.scheduleAfter(m.randomDuration(100*time.Millisecond), func() { m.resume(x, id) })
 	}
 	for _, id := range out.Assigned {
 		delete(x.position, id)
@@ -372,6 +381,45 @@ func (m *sim) maxRevocationTime() time.Duration {
 		return 30 * time.Second
 	}
 	return 200 * time.Millisecond
+}
+
+// drain revokes one partition of an incremental member. That often takes long enough for the group to change.
+func (m *sim) drain(x *simMember, id partition.ID) {
+	m.lastSequenceNumber++
+	number := m.lastSequenceNumber
+	x.draining[id] = number
+	limit := m.maxRevocationTime()
+	if !m.faultsStopped && m.withProbability(50) {
+		limit = max(limit, 3*time.Second)
+	}
+	m.scheduleAfter(m.randomDuration(limit), func() {
+		if x.draining[id] == number {
+			delete(x.draining, id)
+			m.finishRevocation(x, []partition.ID{id})
+		}
+	})
+}
+
+func (m *sim) resume(x *simMember, id partition.ID) {
+	if x.draining[id] != 0 && !x.suspended && !x.stopping {
+		m.resumedPartitions++
+		delete(x.draining, id)
+		m.stepMember(x, Resumed{Partitions: []partition.ID{id}})
+	}
+}
+
+// stop makes a member stop, and quit once its longest call would have ended.
+func (m *sim) stop(x *simMember) {
+	x.leaving, x.stopping = true, true
+	m.stepMember(x, Stop{})
+	var quit func()
+	quit = func() {
+		if x.suspended {
+			m.scheduleAfter(time.Second, quit)
+		}
+		m.stepMember(x, Quit{})
+	}
+	m.scheduleAfter(m.randomDuration(40*time.Second), quit)
 }
 
 func (m *sim) finishRevocation(x *simMember, ids []partition.ID) {
@@ -514,6 +562,8 @@ func (m *sim) randomEvent() {
 			x.suspended = false
 			m.stepMember(x, Tick{})
 		})
+	case p < 31 && !x.leaving && !x.suspended && x.session.Incremental():
+		m.stop(x)
 	case p < 34 && !x.leaving && !x.suspended:
 		x.leaving = true
 		m.stepMember(x, Quit{})
@@ -592,10 +642,11 @@ func simulate(t testing.TB, seed uint64) *sim {
 
 func TestSimulationKeepsGroupInvariantsUnderRandomFaults(t *testing.T) {
 	first, n := sample.SeedRange(t, 1, 12)
-	takeovers, rejected, parked := 0, 0, 0
+	takeovers, rejected, parked, resumed := 0, 0, 0, 0
 	seeds := sample.Seeds(t, first, n, func(t *testing.T, seed uint64) {
 		m := simulate(t, seed)
 		takeovers, rejected, parked = takeovers+m.instanceIDTakeovers, rejected+m.rejectedMembers, parked+m.parkedHeartbeats
+		resumed += m.resumedPartitions
 		if seed == first {
 			require.Equal(t, m.traceHash, simulate(t, seed).traceHash, "a seed must reproduce its run")
 		}
@@ -605,5 +656,6 @@ func TestSimulationKeepsGroupInvariantsUnderRandomFaults(t *testing.T) {
 		require.Positive(t, takeovers)
 		require.Positive(t, rejected)
 		require.Positive(t, parked)
+		require.Positive(t, resumed)
 	}
 }
