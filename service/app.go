@@ -44,16 +44,17 @@ type App struct {
 	leaving      atomic.Bool // the App has been asked to stop, and Config.ShutdownDelay has begun
 	disconnected atomic.Bool // the stop has given up on the cluster
 
-	mu        sync.Mutex // guards the fields below
-	sealed    bool       // Run or Close has been called
-	stages    [stageCount]stageState
-	groups    []string // of the registered handlers
-	states    map[string]stateHandler
-	processes map[string]*processPlan
-	needs     map[samsa.Grant]bool // without principals, and without those of the topics' senders
-	resources map[any]*lazyResource
-	closers   []func() error // of the open resources, oldest first
-	failures  []error
+	mu         sync.Mutex // guards the fields below
+	sealed     bool       // Run or Close has been called
+	stages     [stageCount]stageState
+	groups     []string        // of the registered handlers
+	shortStops []handle.Config // of those whose Grace does not fit in a stop
+	states     map[string]stateHandler
+	processes  map[string]*processPlan
+	needs      map[samsa.Grant]bool // without principals, and without those of the topics' senders
+	resources  map[any]*lazyResource
+	closers    []func() error // of the open resources, oldest first
+	failures   []error
 }
 
 // Client returns the App's client. The App closes it, unless it is [Config.Client].

@@ -27,6 +27,7 @@ type declaration struct {
 	contentType string
 	idWindow    time.Duration
 	handledBy   []string // nil unless the topic is kept until it is handled
+	unique      uniqueness
 }
 
 type declaredTopic struct {
@@ -59,6 +60,8 @@ func (a *App) declare(d declaration) (*declaredTopic, error) {
 		field = "Codec.ContentType"
 	case d.idWindow != t.idWindow:
 		field = "IDWindow"
+	case d.unique != t.unique:
+		field = "UniqueUntilHandled"
 	default:
 		return t, nil
 	}
@@ -71,7 +74,7 @@ func (d declaration) validate() error {
 	}
 	settings := d.settings
 	settings.Replicas = cmp.Or(settings.Replicas, partition.MaxReplicas) // the cluster chooses the number
-	return errors.Join(cluster.CheckNotInternal(d.name), settings.WithDefaults(0, false).Validate(), d.validateKeeping())
+	return errors.Join(cluster.CheckNotInternal(d.name), settings.WithDefaults(0, false).Validate(), d.validateKeeping(), d.unique.validate())
 }
 
 // ensure declares a topic, waits for the recovery, and creates or reconciles the topic on its first use.

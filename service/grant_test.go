@@ -345,3 +345,43 @@ func TestDeniedSchedulerDeliversSoonAfterAGrant(t *testing.T) {
 		require.NoError(t, stop())
 	})
 }
+
+// The sender delivers the jobs at first, but may not check which of them are finished.
+func TestGrantsOfAppsSufficeForUniqueIDs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, unique := newGrantFixture(t), outbox.UniqueUntilHandled("mail")
+		schedule, handles := samsa.Grant{May: samsa.MaySchedule, Name: "outbox"}, samsa.Grant{May: samsa.MayHandle, Name: "outbox", Group: "mail"}
+		sender := f.openAs("sender", schedule)
+		require.NoError(t, unique.Send(t.Context(), sender.App, "a", ID("reported")))
+
+		var calls atomic.Int32
+		worker := f.openAs("worker", handles)
+		Handle(worker.App, "mail", unique, func(ctx context.Context, value string) error {
+			calls.Add(1)
+			return nil
+		})
+		require.Contains(t, worker.Grants(""), schedule)
+		stop := worker.goRun()
+		time.Sleep(time.Minute)
+		require.Zero(t, calls.Load())
+		require.Contains(t, worker.logged(), "schedule outbox")
+		schedule.Principal = "worker"
+		require.NoError(t, f.Client().Grant(t.Context(), schedule))
+		status, err := unique.Wait(t.Context(), sender.App, "reported")
+		require.NoError(t, err)
+		require.Equal(t, JobDone, status)
+		require.NoError(t, stop())
+		worker.log.Reset()
+
+		require.NoError(t, unique.Send(t.Context(), sender.App, "b", ID("unreported")))
+		earlierBuild := f.openAs("worker")
+		Handle(earlierBuild.App, "mail", outbox, ignoreValue)
+		defer earlierBuild.goRun()()
+		time.Sleep(time.Hour)
+		_, err = unique.Status(t.Context(), sender.App, "unreported")
+		require.ErrorIs(t, err, ErrUnknownJob)
+		require.Contains(t, sender.logged(), "IDs of queued jobs not checked")
+		require.NoError(t, sender.Close())
+		sender.log.Reset()
+	})
+}

@@ -46,6 +46,21 @@ func MaxOutage(d time.Duration) HandlerOption {
 	return func(c *handle.Config) { c.MaxOutage = d }
 }
 
+// LongJobs lets each call of a handler run for d, also if its partition has to move meanwhile. It sets Timeout and Grace
+// to d, and Consumer.RebalanceTimeout to a minute more. Zero changes nothing.
+//
+// A stop cancels the calls after 60% of [Config.ShutdownTimeout]. LongJobs leaves that alone, because the process's
+// supervisor has to wait just as long. [App.Run] logs a warning if it is too short for d.
+func LongJobs(d time.Duration) HandlerOption {
+	return func(c *handle.Config) {
+		if d != 0 {
+			c.Timeout = d
+			c.Grace = d
+			c.Consumer.RebalanceTimeout = d + time.Minute
+		}
+	}
+}
+
 // Handle registers fn as the handler of a consumer group, with the retries, dead letters and order per key
 // of [handle.Run]. A group has one handler in an App, and all instances of the service share its records.
 //
@@ -63,7 +78,7 @@ func Handle[T any](a *App, group string, topic Topic[T], fn func(context.Context
 		cfg.Consumer.CommitRetention = cmp.Or(cfg.Consumer.CommitRetention, unlimitedCommitRetention)
 	}
 	a.needGroup(samsa.MayHandle, cfg)
-	a.registerGroup(group, func(ctx context.Context) error {
+	a.registerHandler(topic.declaration(), cfg, func(ctx context.Context) error {
 		if !a.hasHandlerMiddleware() {
 			return handle.RunTyped(ctx, a.client, cfg, topic.Codec, fn)
 		}
@@ -124,6 +139,7 @@ func (a *App) handlerConfig(group, topic string, defaults HandlerOption, options
 	}
 	if limit := a.shutdownTimeout / 100 * maxGracePercent; cfg.StopGrace == 0 && limit > 0 && cfg.Grace > limit {
 		cfg.StopGrace = limit
+		a.noteShortStop(cfg)
 	}
 	if cfg.Consumer.InstanceID == "" { // otherwise the session has to outlast a restart
 		cfg.Consumer.SessionTimeout = cmp.Or(cfg.Consumer.SessionTimeout, defaultSessionTimeout)
@@ -132,6 +148,22 @@ func (a *App) handlerConfig(group, topic string, defaults HandlerOption, options
 		a.fail(groupPartName(group), fmt.Errorf("an option changes Group to %q; pass that name as the argument", cfg.Group))
 	}
 	return cfg
+}
+
+// noteShortStop records that a stop cancels a handler's calls before their Grace has ended.
+func (a *App) noteShortStop(cfg handle.Config) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.shortStops = append(a.shortStops, cfg)
+}
+
+// warnOfShortStops requires a sealed App.
+func (a *App) warnOfShortStops() {
+	for _, cfg := range a.shortStops {
+		needed := (cfg.Grace/maxGracePercent*100 + time.Second - 1).Truncate(time.Second)
+		a.logger.Warn("a stop cancels long jobs early, and they start again elsewhere", "group", cfg.Group, "grace", cfg.Grace, "in_a_stop", cfg.StopGrace,
+			"remedy", fmt.Sprintf("raise ShutdownTimeout, and the time for which the supervisor waits, to %v; or set StopGrace to accept that", needed))
+	}
 }
 
 // defaultStopGrace returns the share of a stop for running handlers with the given Timeout. It is finite, because

@@ -93,6 +93,8 @@ func Header(key, value string) SendOption {
 // If a job sends its successor under its own ID, with its handler's context, a due time implies Replace.
 // Without either, the successor is a repeat, so that a cycle ends, and the App logs a warning.
 //
+// [Topic.UniqueUntilHandled] gives an ID another meaning: it is in use until its job has ended.
+//
 // An empty ID counts as none: a job with a due time then gets a unique one, which is remembered for a
 // minute, and any other record is sent directly.
 func ID(id string) SendOption { return func(o *jobOptions) { o.request.ID = id } }

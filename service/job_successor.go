@@ -14,7 +14,8 @@ const successorWarningInterval = time.Minute // per topic
 // prepareSuccessor gives req Replace if it has a due time, and the ID of a job that ctx handles.
 //
 // Without a due time, req stays a repeat, because a program may rely on the ID to end a cycle, as a
-// crawler does with a page that links to itself. That gets a warning.
+// crawler does with a page that links to itself. That gets a warning. With UniqueUntilHandled, the job's end
+// frees the ID for its successor.
 func (a *App) prepareSuccessor(ctx context.Context, req *scheduler.Request) {
 	if req.ID == "" || req.Replace || req.RejectRepeat {
 		return
@@ -22,6 +23,8 @@ func (a *App) prepareSuccessor(ctx context.Context, req *scheduler.Request) {
 	delivered, running := runningJob(ctx, req.Record.Topic, req.ID)
 	switch {
 	case !running:
+	case req.UniqueFor != "": // for any other group, the job may not have ended
+		req.Successor = a.inHandler(ctx) && scheduler.ReporterOf(ctx).Covers(req.Record.Topic)
 	case hasDueTime(*req) || req.HasDelay:
 		req.Replace = true
 	case a.now().Sub(delivered) < cmp.Or(req.Window, scheduler.DefaultWindow): // the ID is still in use

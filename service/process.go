@@ -213,6 +213,8 @@ func On[T, S any](p *Process[S], topic Topic[T], key func(T) string, fn func(con
 			return errors.New("it is registered twice; handle both cases in one function")
 		case name == p.state.Codec.Name, role.OfProcess() && owner == p.name:
 			return fmt.Errorf("%w: the process itself writes to it", samsa.ErrInvalidTopic)
+		case topic.uniqueness().group == p.name:
+			return errUniqueInProcess
 		}
 		if input.topic, err = a.declare(topic.declaration()); err == nil {
 			p.inputs[name] = input

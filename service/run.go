@@ -99,6 +99,7 @@ func (a *App) start(ctx context.Context) {
 		defer hooks.Handlers.Add(testhook.Handler{Group: "service.App", State: starting})()
 	}
 	a.validateProcesses()
+	a.warnOfShortStops()
 	a.attachProbes()
 	a.startStage(ctx, stageServers)
 	a.startStage(ctx, stageTransports) // second, so that no port opens without the part that drains it

@@ -67,7 +67,7 @@ func HandleState[T, S any](a *App, group string, topic Topic[T], state State[S],
 	cfg := a.handlerConfig(group, topic.Codec.Name, nil, options)
 	a.needGroup(samsa.MayHandle, cfg)
 	a.need(samsa.Grant{May: samsa.MayKeepState, Name: state.Codec.Name})
-	a.registerGroup(group, func(ctx context.Context) error {
+	a.registerHandler(topic.declaration(), cfg, func(ctx context.Context) error {
 		wrapped := fn
 		if a.hasHandlerMiddleware() {
 			wrapped = func(ctx context.Context, value T, s *S) error {

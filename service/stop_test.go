@@ -202,7 +202,7 @@ func TestJobThatFinishesDuringALongStopIsNotRepeated(t *testing.T) {
 }
 
 // The new member must neither wait for the long stop, nor run a key that the stopping member still runs.
-func TestRebalanceGivesOnlyGraceAlsoDuringAStop(t *testing.T) {
+func TestRebalanceGivesOnlyGraceUnlessTheInstanceStops(t *testing.T) {
 	for _, stopping := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			c, topic := samsatest.Setup(t), inbox.With(samsa.TopicConfig{Partitions: 2})
@@ -229,7 +229,12 @@ func TestRebalanceGivesOnlyGraceAlsoDuringAStop(t *testing.T) {
 			Handle(next.App, "render", topic, func(context.Context, string) error { movedWhileRunning.Store(running.Load()); return nil })
 			next.goRun()
 			time.Sleep(25 * time.Second)
-			require.Positive(t, movedWhileRunning.Load(), "stopping: %v", stopping)
+			if stopping {
+				require.EqualValues(t, 8, running.Load())
+				require.NotContains(t, f.logged(), handlersCanceled)
+				return
+			}
+			require.Positive(t, movedWhileRunning.Load())
 			require.Less(t, movedWhileRunning.Load(), int32(8))
 			require.Equal(t, 1, strings.Count(f.logged(), handlersCanceled))
 			require.Contains(t, f.logged(), "grace=10s")

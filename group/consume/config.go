@@ -149,16 +149,11 @@ type Config struct {
 	// the body does not return in time. Delivery stops while a callback runs.
 	OnAssigned, OnRevoked, OnLost func([]TopicPartition)
 
-	// OnRevoking lets a reader that processes records in the background finish those of revoked
+	// Drainer lets a reader that processes records in the background finish those of revoked
 	// partitions, while the consumer delivers from the others. It requires OnRevoked.
 	//
-	// The consumer calls it like the callbacks above, after the partitions' last records, so it must
-	// not block. It then calls wait, concurrently with Poll and with other callbacks. OnRevoked follows
-	// when wait returns, unless the partitions have been lost, or Close has revoked them. In both
-	// cases, wait should return soon.
-	//
-	// Nil means that OnRevoked follows at once.
-	OnRevoking func([]TopicPartition) (wait func())
+	// Nil means that OnRevoked follows a revocation at once.
+	Drainer Drainer
 
 	// OnUnread receives the number of a partition's offsets that the consumer has yet to deliver, as of
 	// the last response. It serves a reader that queues the polled records again. Poll calls it after

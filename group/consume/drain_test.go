@@ -26,15 +26,22 @@ func newDrainingReader(t *testing.T, cfg Config) *drainingReader {
 	record := func(kind string) func([]TopicPartition) {
 		return func(partitions []TopicPartition) { r.events <- fmt.Sprint(kind, partitions) }
 	}
-	cfg.OnRevoking = func(partitions []TopicPartition) func() {
-		record("drain")(partitions)
-		return func() { <-r.finish }
-	}
+	cfg.Drainer = r
 	cfg.Manual, cfg.OnRevoked, cfg.OnLost = true, record("revoked"), record("lost")
 	r.cluster.assignPartitions(testPartitionID(0), testPartitionID(1))
 	r.Consumer = newTestConsumer(t, cfg, r.cluster)
 	return r
 }
+
+func (r *drainingReader) Drain(partitions []TopicPartition, _ bool) func(func([]TopicPartition)) {
+	r.events <- fmt.Sprint("drain", partitions)
+	return func(release func([]TopicPartition)) {
+		<-r.finish
+		release(partitions)
+	}
+}
+
+func (r *drainingReader) Resume([]TopicPartition) []TopicPartition { return nil }
 
 // poll returns the partitions of the records of one Poll, which waits for up to 5 s.
 func (r *drainingReader) poll() (partitions []partition.PartitionID) {
@@ -125,7 +132,7 @@ func TestDrainDelaysNoLossAndRevokesNoLaterAssignment(t *testing.T) {
 	})
 }
 
-func TestOnRevokedBlocksDeliveryWithoutOnRevoking(t *testing.T) {
+func TestOnRevokedBlocksDeliveryWithoutDrainer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		f.assignPartitions(testPartitionID(0), testPartitionID(1))

@@ -71,6 +71,9 @@ func (c *Consumer) stepGroupSession(in group.SessionInput) {
 	if len(out.Revoke) > 0 {
 		c.beginRevoke(out.Revoke)
 	}
+	if ids := out.Returned; len(ids) > 0 {
+		c.enqueueRebalanceJob(func(generation int) { c.resumePartitions(generation, ids) })
+	}
 	if ids := out.Assigned; len(ids) > 0 {
 		c.enqueueRebalanceJob(func(generation int) { c.assignPartitions(generation, ids) })
 	}
@@ -242,7 +245,7 @@ func (c *Consumer) beginRevoke(ids []partition.ID) {
 		}
 	}
 	job := c.revokePartitions
-	if c.cfg.OnRevoking != nil {
+	if c.cfg.Drainer != nil {
 		job = c.drainPartitions
 	}
 	c.enqueueRebalanceJob(func(generation int) { job(generation, ids) })
@@ -266,6 +269,7 @@ func (c *Consumer) revokePartitions(generation int, ids []partition.ID) {
 	c.mu.Lock()
 	if ok = ok && c.membership.generation == generation; ok {
 		c.removePartitions(parts)
+		c.assignSuccessors(parts)
 	}
 	c.mu.Unlock()
 	if ok {
@@ -355,7 +359,7 @@ func (c *Consumer) unblockDelivery() {
 func (c *Consumer) assignPartitions(generation int, ids []partition.ID) {
 	var parts []*partitionState
 	var partitions []TopicPartition
-	for _, f := range c.awaitTopicNames(generation, ids) {
+	for _, f := range c.withoutNamesInUse(c.awaitTopicNames(generation, ids)) {
 		c.mu.Lock()
 		if c.membership.generation == generation {
 			p := c.addPartition(f.name, f.id)

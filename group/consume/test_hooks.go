@@ -122,7 +122,7 @@ func (c *Consumer) stateForTest() testhook.ConsumerState {
 			pos.Next = int64(p.nextOffset)
 		}
 		s.Positions = append(s.Positions, pos)
-		s.Rebalancing = s.Rebalancing || p.revoking && c.cfg.OnRevoking != nil // no job runs while it is drained
+		s.Rebalancing = s.Rebalancing || p.revoking && c.cfg.Drainer != nil // no job runs while it is drained
 	}
 	return s
 }

@@ -66,7 +66,7 @@ type ConsumerInternals struct {
 
 	// See [consume.Config] for these.
 	BufferBytes int
-	OnRevoking  func([]consume.TopicPartition) (wait func())
+	Drainer     consume.Drainer
 	OnUnread    func(p consume.TopicPartition, offsets int64)
 }
 

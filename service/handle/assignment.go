@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 )
@@ -44,6 +43,7 @@ type assignment struct {
 func (a *assignment) onAssigned(tps []samsa.TopicPartition) {
 	a.mu.Lock()
 	a.renameChecked = a.renameChecked && len(a.partitions) > 0
+	a.outbox.awaitAbandonedTransaction(tps)
 	a.mu.Unlock()
 	positions, err := a.consumer.Committed(a.readCtx, tps...)
 	if err == nil {
@@ -172,19 +172,6 @@ func (a *assignment) rewindPartition(s *partitionState, rec *samsa.Record) (next
 	return next, redelivers
 }
 
-// onRevoking is the consumer's OnRevoking. It starts no more attempts in the partitions, and
-// returns a function that waits for the running ones. The other partitions continue meanwhile.
-func (a *assignment) onRevoking(tps []consume.TopicPartition) (wait func()) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	revoking := a.beginRevocation(consume.ConvertPartitions[samsa.TopicPartition](tps))
-	return func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.dispatcher.awaitHandlers(a.cfg.Grace, revoking)
-	}
-}
-
 // beginRevocation starts no more attempts in the partitions, and returns those that are not gone. The caller
 // must hold the monitor.
 func (a *assignment) beginRevocation(tps []samsa.TopicPartition) (revoking []*partitionState) {
@@ -199,7 +186,7 @@ func (a *assignment) beginRevocation(tps []samsa.TopicPartition) (revoking []*pa
 }
 
 // onRevoked is the consumer's OnRevoked callback. It commits the results of the partitions' handlers as a
-// clean handover. No partition gets records meanwhile. Normally, onRevoking or drain has waited for the
+// clean handover. No partition gets records meanwhile. Normally, a revocation or drain has waited for the
 // handlers, but not if the client is closed before Run has returned.
 func (a *assignment) onRevoked(tps []samsa.TopicPartition) {
 	a.mu.Lock()
@@ -263,11 +250,14 @@ func (a *assignment) dropPartition(s *partitionState) {
 }
 
 // drain begins the shutdown. It waits for the running handlers, then for their writes to the wait logs,
-// and then for their output. It returns the number of handlers that have ignored cancelHandlers.
+// and then for their output. If the handlers take long, the group revokes the partitions meanwhile. It returns the
+// number of handlers that have ignored cancelHandlers.
 func (a *assignment) drain(cancelHandlers func()) (stuck int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	announcement := time.AfterFunc(releaseDelay, unexported.Consumer(a.consumer).BeginStop)
 	stuck = a.dispatcher.stop(cancelHandlers)
+	announcement.Stop()
 	a.mover.awaitWrites(shutdownFlushTimeout, a.partitions.list())
 	a.outbox.commitOrDiscard(shutdownFlushTimeout, a.partitions.list())
 	a.outbox.close()

@@ -15,10 +15,12 @@ import (
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/partition/notbefore"
 	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
 const (
 	maxIsolationJitter            = 10 * time.Second // maximum random delay in runCrashSuspectAlone
+	slowIsolation                 = 15 * time.Second // exceeds that delay; see logIsolation
 	deadLetterWritesBeforeBackoff = 5                // failed dead-letter writes before exponential backoff starts
 )
 
@@ -42,6 +44,7 @@ type workers struct {
 	isolationLock          *handlerIsolationLock
 	isolationJitterApplied atomic.Bool // the random delay in runCrashSuspectAlone has been applied
 	failureLog             logLimiter
+	isolationLog           logLimiter
 	peers                  peerTypes
 
 	outages evidenceByRoute // guarded by the monitor; used only with Config.MaxOutage
@@ -78,7 +81,7 @@ func (w *workers) admitAndRunAttempt(s *partitionState, it *window.Item) (next a
 	if it.Alone {
 		return w.runCrashSuspectAlone(s, it)
 	}
-	generation, ok := w.isolationLock.lockShared(s.attemptStartCtx)
+	generation, ok := w.admit(attempt{partition: s, item: it})
 	if !ok {
 		return w.finishAttempt(s, it, resultNotStarted)
 	}
@@ -86,19 +89,59 @@ func (w *workers) admitAndRunAttempt(s *partitionState, it *window.Item) (next a
 	return w.runAttempt(s, it)
 }
 
+// admit acquires the isolation lock for the attempts of one ordinary call; see lockShared.
+func (w *workers) admit(call ...attempt) (generation int, ok bool) {
+	if generation, ok := w.isolationLock.tryLockShared(); ok {
+		return generation, true
+	}
+	w.setAwaitsTurn(true, call...)
+	defer w.setAwaitsTurn(false, call...)
+	return w.isolationLock.lockShared(call[0].partition.attemptStartCtx())
+}
+
+// setAwaitsTurn keeps a wait for the isolation lock from being reported as a slow handler.
+func (w *workers) setAwaitsTurn(waits bool, call ...attempt) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := time.Now()
+	for _, a := range call {
+		a.item.SetAwaitsTurn(waits, now)
+	}
+}
+
+// logIsolation names a crash suspect as the reason why other handlers wait. Of a series of suspects, it logs
+// the first, and each that takes long. The caller must call done after the attempt.
+func (w *workers) logIsolation(it *window.Item) (done func()) {
+	rec := identify(it)
+	log := func() {
+		w.cfg.Logger.Warn("record runs in isolation after repeated crashes; the other handlers of this client wait", "group", w.cfg.Group,
+			"topic", rec.Topic, "partition", rec.Partition, "offset", rec.Offset, "max_wait", isolationWaitTimeout)
+	}
+	if _, ok := w.isolationLog.allow(failureLogInterval); ok {
+		log()
+		return func() {}
+	}
+	timer := time.AfterFunc(slowIsolation, log)
+	return func() { timer.Stop() }
+}
+
 // runCrashSuspectAlone runs a crash suspect while no other handler of the client runs. The attempt
 // is committed first, so that it counts if the process crashes. Its result is committed before any
 // other handler can crash the process.
 func (w *workers) runCrashSuspectAlone(s *partitionState, it *window.Item) (next attempt) {
-	release := w.isolationLock.lockExclusive(s.attemptStartCtx)
+	defer w.logIsolation(it)()
+	startCtx, call := s.attemptStartCtx(), attempt{partition: s, item: it}
+	w.setAwaitsTurn(true, call)
+	release := w.isolationLock.lockExclusive(startCtx)
 	defer release()
 	defer context.AfterFunc(s.ctx, release)() // release even if the handler ignores its context
 	if it.Attempt > 1 && w.isolationJitterApplied.CompareAndSwap(false, true) {
 		// Other clients in this process have their own isolation locks. A random delay keeps their
 		// crash suspects from overlapping with this one after every restart.
-		sleep.For(s.attemptStartCtx, 1+rand.N(maxIsolationJitter))
+		sleep.For(startCtx, 1+rand.N(maxIsolationJitter))
 	}
-	if s.attemptStartCtx.Err() != nil {
+	w.setAwaitsTurn(false, call)
+	if startCtx.Err() != nil {
 		return w.finishAttempt(s, it, resultNotStarted)
 	}
 	commit := func() {
@@ -142,6 +185,9 @@ func (w *workers) runAttempt(s *partitionState, it *window.Item) (next attempt) 
 func (w *workers) resultWithoutHandler(s *partitionState, it *window.Item) (res attemptResult, ok bool) {
 	if interruptOf(it).isRaised() {
 		return resultNotStarted, true
+	}
+	if res, ok := w.prepareReport(s, it); ok {
+		return res, true
 	}
 	if res, ok := w.deadLetters.resolveIntent(s, it); ok {
 		return res, true
@@ -269,6 +315,9 @@ func (w *workers) applyResult(s *partitionState, it *window.Item, res attemptRes
 	delete(s.failures.deadLetterWrites, it)
 	switch {
 	case !res.failed:
+		if !res.forwardedToOtherMember {
+			w.reportEnd(s, it, jobtable.StatusDone)
+		}
 		s.window.Handled(now, it)
 		if intent := s.window.LetterIntent(it); intent != nil {
 			go w.deadLetters.retractAfterSuccess(s, it.Record, *intent)
@@ -284,6 +333,7 @@ func (w *workers) applyResult(s *partitionState, it *window.Item, res attemptRes
 		}
 		counted = outcomeHandled
 	case res.letterWritten:
+		w.reportEnd(s, it, jobtable.StatusDead)
 		s.window.MarkDeadLettered(now, it, res.letter.Reason == ReasonAttempts || res.letter.Reason == ReasonCrash)
 		counted = outcomeDeadLettered
 	case res.letter == nil && s.ctx.Err() != nil: // the handler was canceled

@@ -49,7 +49,7 @@ func (w *workers) runBatch(batch []attempt) (next attempt) {
 		last := batch[len(batch)-1]
 		return w.finishAttempt(last.partition, last.item, results[len(batch)-1])
 	}
-	generation, ok := w.isolationLock.lockShared(batch[0].partition.attemptStartCtx)
+	generation, ok := w.admit(batch...)
 	if !ok {
 		return finish()
 	}

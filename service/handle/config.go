@@ -67,16 +67,17 @@ type Config struct {
 	Timeout time.Duration
 
 	// Grace is how long running handlers may continue after the context of Run is done or their
-	// partition is revoked. Their contexts are then canceled. The partitions that a rebalance takes from
-	// a member start no records until all their handlers have returned, while its other partitions continue.
+	// partition is revoked. Their contexts are then canceled. A revoked partition starts no records, and moves
+	// once its own handlers have returned. On Apache Kafka, the partitions that leave a member move together.
 	// Grace must be shorter than Consumer.RebalanceTimeout, which must also cover the last commit.
 	//
 	// Zero means 10 s.
 	Grace time.Duration
 
 	// StopGrace takes the place of Grace once the context of Run is done, and may exceed
-	// Consumer.RebalanceTimeout. The member keeps its partitions meanwhile, but starts no records. A
-	// partition that a rebalance revokes still gets only Grace.
+	// Consumer.RebalanceTimeout. The member starts no records meanwhile, and gives up each partition once its
+	// handlers have returned, unless it has an InstanceID. On Apache Kafka, it keeps all partitions, and one that a
+	// rebalance revokes still gets only Grace.
 	//
 	// Zero means Grace.
 	StopGrace time.Duration

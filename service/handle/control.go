@@ -33,6 +33,7 @@ type jobController struct {
 	producer   *samsa.Producer
 	started    time.Time // the origin of the member's uptime
 	failureLog logLimiter
+	responding bool // a request is being served; guarded by the monitor
 }
 
 // execute returns the outcome of a request. It changes nothing after the request's deadline.
@@ -91,7 +92,7 @@ func (c *jobController) apply(s *partitionState, req control.Message, search *ba
 		topicID = partition.UUID(s.wait.topicID).String()
 	}
 	switch {
-	case s.ownership != owned, c.dispatcher.isStopping(), topicID != "" && topicID != req.Job.TopicID:
+	case s.ownership >= handingOver, c.dispatcher.hasStopped(), topicID != "" && topicID != req.Job.TopicID:
 		return control.NotOwner
 	case s.isRestoring(), s.dispatch.staleHandlers > 0, now.Sub(c.started) >= req.Deadline:
 		return control.Busy

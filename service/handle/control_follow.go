@@ -70,23 +70,44 @@ func (c *jobController) serve(ctx context.Context, topic string, next *samsa.Off
 			return err
 		}
 		*next = rec.Offset + 1
-		req := control.Parse(rec.Value)
-		resp := control.Message{Exchange: req.Exchange, Member: req.Member}
-		switch {
-		case req.Member != unexported.Consumer(c.consumer).MemberID():
-			continue
-		case req.Kind == control.Hello:
-			resp.Kind, resp.Uptime = control.Uptime, time.Since(c.started)
-		case req.Kind == control.Cancel, req.Kind == control.RunNow:
-			resp.Kind, resp.Outcome = control.Result, c.execute(ctx, req)
-		case req.Kind == control.ConfirmPause:
-			resp.Kind, resp.Outcome = control.Result, c.confirmPause(ctx)
-		default:
-			continue
-		}
-		if _, err := c.producer.Send(ctx, resp.Record(topic)); err != nil {
-			return err
+		if req := control.Parse(rec.Value); req.Member == unexported.Consumer(c.consumer).MemberID() {
+			if err := c.respond(ctx, topic, req); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+// respond executes a message if it is a request, and stores the response.
+func (c *jobController) respond(ctx context.Context, topic string, req control.Message) error {
+	c.setResponding(true)
+	defer c.setResponding(false)
+	resp := control.Message{Exchange: req.Exchange, Member: req.Member}
+	switch req.Kind {
+	case control.Hello:
+		resp.Kind, resp.Uptime = control.Uptime, time.Since(c.started)
+	case control.Cancel, control.RunNow:
+		resp.Kind, resp.Outcome = control.Result, c.execute(ctx, req)
+	case control.ConfirmPause:
+		resp.Kind, resp.Outcome = control.Result, c.confirmPause(ctx)
+	default:
+		return nil
+	}
+	_, err := c.producer.Send(ctx, resp.Record(topic))
+	return err
+}
+
+func (c *jobController) setResponding(responding bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.responding = responding
+	c.mu.notify()
+}
+
+// awaitResponse precedes the end of run in a stop. The request may have canceled the last running job.
+func (c *jobController) awaitResponse() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.await(controlRetryTime, func() bool { return !c.responding })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/scheduler"
+	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
 // Letters returns an iterator over the dead letters of a group, oldest first. It covers the dead
@@ -152,7 +153,7 @@ func Drop(ctx context.Context, client *samsa.Client, group string, letters ...Le
 		for i := range letters {
 			recs[i] = letters[i].Record
 		}
-		scheduler.Discard(ctx, client, group, recs...)
+		scheduler.Discard(ctx, client, group, jobtable.StatusDead, recs...)
 	}
 	return err
 }

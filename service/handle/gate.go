@@ -52,6 +52,17 @@ func isolationLockFor(client *samsa.Client) (g *handlerIsolationLock, release fu
 	}
 }
 
+// tryLockShared is lockShared, but returns ok == false instead of waiting.
+func (g *handlerIsolationLock) tryLockShared() (generation int, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.exclusiveReleased != nil {
+		return 0, false
+	}
+	g.sharedHolders++
+	return g.generation, true
+}
+
 // lockShared waits until an ordinary attempt may start. It returns ok == false if ctx is done
 // first. Otherwise the caller must pass generation to unlockShared when the attempt ends.
 func (g *handlerIsolationLock) lockShared(ctx context.Context) (generation int, ok bool) {

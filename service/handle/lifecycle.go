@@ -29,7 +29,8 @@ type ownership uint8
 
 const (
 	owned       ownership = iota
-	handingOver           // no attempt starts, but the results of running ones still count
+	draining              // no attempt starts, but jobs can be changed, and the partition may yet stay
+	handingOver           // the last commit is near; the results of running attempts still count
 	gone                  // nothing is committed any more
 )
 
@@ -42,8 +43,12 @@ var transitions = []transition{
 	{replaying, awaitingRecords},          // there is no usable wait log
 	{committingTakeover, running},         // the commit has returned, even if with an error
 
-	{owned, handingOver}, // revoked, or about to be dropped together with others
-	{owned, gone},        // lost, rewound or failed
+	{owned, draining},       // revoked
+	{draining, owned},       // returned before its calls have ended
+	{draining, handingOver}, // released
+	{owned, handingOver},    // the consumer closes, or it is about to be dropped together with others
+	{owned, gone},           // lost, rewound or failed
+	{draining, gone},
 	{handingOver, gone},
 
 	// There may be several reasons at once to give a partition up.
@@ -57,7 +62,7 @@ func (p phase) String() string {
 	return [...]string{"awaitingRecords", "replaying", "reloading", "committingTakeover", "running"}[p]
 }
 
-func (o ownership) String() string { return [...]string{"owned", "handingOver", "gone"}[o] }
+func (o ownership) String() string { return [...]string{"owned", "draining", "handingOver", "gone"}[o] }
 
 // isActive reports whether the lifecycle lets attempts start.
 func (l lifecycle) isActive() bool { return l.phase == running && l.ownership == owned }

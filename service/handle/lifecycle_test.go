@@ -40,9 +40,10 @@ func TestLifecyclePhaseTransitions(t *testing.T) {
 	})
 }
 
-func TestLifecycleOwnershipNeverReturns(t *testing.T) {
+func TestLifecycleOwnershipReturnsOnlyFromDraining(t *testing.T) {
 	testTransitions(t, map[ownership][]ownership{
-		owned:       {handingOver, gone},
+		owned:       {draining, handingOver, gone},
+		draining:    {owned, handingOver, gone},
 		handingOver: {handingOver, gone},
 		gone:        {gone},
 	})
@@ -63,9 +64,9 @@ func TestLifecycleDecidesWhatMayStartAndCommit(t *testing.T) {
 	}
 	require.Equal(t, []lifecycle{{running, owned}}, starts)
 	require.Equal(t, []lifecycle{
-		{awaitingRecords, owned}, {awaitingRecords, handingOver},
-		{committingTakeover, owned}, {committingTakeover, handingOver},
-		{running, owned}, {running, handingOver},
+		{awaitingRecords, owned}, {awaitingRecords, draining}, {awaitingRecords, handingOver},
+		{committingTakeover, owned}, {committingTakeover, draining}, {committingTakeover, handingOver},
+		{running, owned}, {running, draining}, {running, handingOver},
 	}, commits)
 }
 

@@ -23,6 +23,7 @@ type member struct {
 	abort      context.CancelCauseFunc // stops the runner with an error
 	handlerCtx context.Context         // parent of all handler contexts
 	handover   *handover.Guard         // only for onAssigned
+	reporter   *scheduler.Reporter     // nil unless the group ends the claims of its jobs
 
 	// These are safe for concurrent use.
 	descriptor       descriptorKeeper

@@ -1,6 +1,7 @@
 package handle
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -43,16 +44,18 @@ type outbox struct {
 	beginReload   func(samsa.TopicPartition)
 
 	uncommittedOutput
-	denial denialPause
-	closed bool                          // no further transaction will run
-	marked map[samsa.TopicPartition]bool // with state, the partitions that have been in a transaction
-	sentTo outputTopics
+	denial    denialPause
+	abandoned *transaction                  // was discarded at a handover, and may yet commit; or nil
+	closed    bool                          // no further transaction will run
+	marked    map[samsa.TopicPartition]bool // with state, the partitions that have been in a transaction
+	sentTo    outputTopics
 }
 
 // uncommittedOutput is the content of an outbox.
 type uncommittedOutput struct {
 	records    []samsa.Record    // the output for the next transaction
 	runs       keylessRuns       // of records
+	reports    []samsa.Record    // of finished jobs; they precede records, in which a job may send its successor
 	addressed  []samsa.Record    // further output, whose partitions are set
 	bytes      int               // the memory of all output, and of the changed values
 	updates    int               // the changes of values, of which the last one per key is written
@@ -119,6 +122,12 @@ func (o *outbox) accept(output *outputChunk, attempts ...attempt) (accepted bool
 	return true
 }
 
+// addReport adds the report of a job whose partition accept has taken.
+func (o *outbox) addReport(report samsa.Record) {
+	o.reports = append(o.reports, report)
+	o.bytes += recordOverheadBytes + recordSize(&report)
+}
+
 // discard empties the outbox, and drops the partitions with uncommitted output. It reloads those that
 // the member keeps, except for leaving, which may be nil.
 func (o *outbox) discard(leaving *partitionState) {
@@ -168,7 +177,18 @@ func (o *outbox) awaitOutput(timeout time.Duration, states ...*partitionState) (
 func (o *outbox) commitOrDiscard(timeout time.Duration, leaving []*partitionState) {
 	if !o.awaitOutput(timeout, leaving...) {
 		o.cfg.Logger.Warn("last commit of output failed; its records may be handled again", "group", o.cfg.Group, "error", o.lastErr)
+		o.abandoned = cmp.Or(o.current, o.abandoned)
 		o.discard(nil)
+	}
+}
+
+// awaitAbandonedTransaction waits for a transaction that may yet commit a position in one of the partitions. The
+// group may have returned that partition before it learned of the release, and then fences nothing.
+func (o *outbox) awaitAbandonedTransaction(tps []samsa.TopicPartition) {
+	isAssigned := func(s *partitionState) bool { return slices.Contains(tps, s.tp) }
+	done := func() bool { return o.abandoned == nil || !slices.ContainsFunc(o.abandoned.partitions, isAssigned) }
+	for !done() {
+		o.mu.await(maxTransactionTimeout, done)
 	}
 }
 

@@ -59,6 +59,7 @@ func (c *outputCommitter) run(ctx context.Context) {
 		case <-c.trigger:
 			for t := c.begin(ctx); t != nil; t = c.begin(ctx) {
 				c.commit(ctx, t)
+				c.outbox.endTransaction()
 				c.fetchReloads(ctx)
 				c.outbox.pauseForHotKeys(ctx, t)
 			}
@@ -67,9 +68,11 @@ func (c *outputCommitter) run(ctx context.Context) {
 	}
 }
 
+func (c *outputCommitter) hasTransactor() bool { return chans.IsClosed(c.transactorReady) }
+
 // awaitTransactor returns an error if this client cannot run transactions.
 func (c *outputCommitter) awaitTransactor(ctx context.Context) error {
-	if chans.IsClosed(c.transactorReady) {
+	if c.hasTransactor() {
 		return nil
 	}
 	result := make(chan error, 1)

@@ -56,6 +56,9 @@ func (o *outbox) beginTransaction(ctx context.Context) *transaction {
 	}
 	now := time.Now()
 	t := &transaction{records: o.records, addressed: o.addressed, updates: o.updates, partitions: o.partitions, barrier: o.barrier}
+	if len(o.reports) > 0 {
+		t.records, o.reports = append(o.reports, o.records...), nil
+	}
 	t.runs = o.runs.numbers
 	o.barrier, o.runs = outputBarrier{}, keylessRuns{}
 	for _, s := range o.partitions {
@@ -145,4 +148,14 @@ func (o *outbox) completeTransaction(t *transaction, diskLimitBytes int) {
 	}
 	o.dispatcher.dispatch(now)
 	o.mu.notify()
+}
+
+// endTransaction follows the last attempt of each transaction, whatever its outcome.
+func (o *outbox) endTransaction() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.abandoned != nil {
+		o.abandoned = nil
+		o.mu.notify()
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -20,15 +21,14 @@ func (m partitionMap) list() []*partitionState { return slices.Collect(maps.Valu
 // A partitionState is a runner's state for one assigned partition. Its mutable fields are guarded by the
 // monitor.
 type partitionState struct {
-	tp                   samsa.TopicPartition
-	isRequeueTopic       bool
-	descriptor           *descriptorKeeper
-	takenOverAt          time.Time       // zero if the group had no position
-	counters             *topicCounters  // nil if Config.Stats is nil
-	ctx                  context.Context // context of this partition's handlers
-	cancel               context.CancelFunc
-	attemptStartCtx      context.Context // canceled when attempts waiting for the isolation lock must not start
-	stopStartingAttempts context.CancelFunc
+	tp             samsa.TopicPartition
+	isRequeueTopic bool
+	descriptor     *descriptorKeeper
+	takenOverAt    time.Time       // zero if the group had no position
+	counters       *topicCounters  // nil if Config.Stats is nil
+	ctx            context.Context // context of this partition's handlers
+	cancel         context.CancelFunc
+	attemptStart   atomic.Pointer[cancelableContext] // see attemptStartCtx
 
 	// The parts share these state machines.
 	lifecycle
@@ -39,6 +39,7 @@ type partitionState struct {
 	dispatch        dispatchState           // dispatcher
 	wait            waitLogState            // waitLogMover and waitLogOpener
 	state           keyState                // stateKeeper
+	revocation      *revocation             // assignment: the one that is draining it, or nil
 	failures        failureState            // workers
 	maintenance     maintenanceState        // maintainer
 	unfinishedBytes int                     // memoryBudget: total size of the unfinished records
@@ -64,9 +65,25 @@ func newPartitionState(m *member, pos samsa.Position, isRequeueTopic bool) *part
 	m.sendOrder.Reset()
 	s.counters = m.cfg.Stats.countersFor(m.statsKey(s), m.client)
 	s.ctx, s.cancel = context.WithCancel(m.handlerCtx)
-	s.attemptStartCtx, s.stopStartingAttempts = context.WithCancel(s.ctx)
+	s.allowStartingAttempts()
 	s.wait.ctx, s.wait.cancel = context.WithCancel(context.WithoutCancel(m.handlerCtx))
 	return s
+}
+
+type cancelableContext struct {
+	context.Context
+	cancel context.CancelFunc
+}
+
+// attemptStartCtx returns a context that ends when attempts that wait for the isolation lock must not start.
+// It needs no monitor.
+func (s *partitionState) attemptStartCtx() context.Context { return s.attemptStart.Load().Context }
+
+func (s *partitionState) stopStartingAttempts() { s.attemptStart.Load().cancel() }
+
+func (s *partitionState) allowStartingAttempts() {
+	ctx, cancel := context.WithCancel(s.ctx)
+	s.attemptStart.Store(&cancelableContext{ctx, cancel})
 }
 
 func (s *partitionState) canStartAttempts() bool {

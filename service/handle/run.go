@@ -16,6 +16,7 @@ import (
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 	"github.com/samsalog/samsa/service/internal/handover"
 	"github.com/samsalog/samsa/service/internal/rename"
+	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
 var (
@@ -158,6 +159,7 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	defer abort(nil)
 	m := &member{cfg: cfg, client: client, layout: layout, tickers: newTickers(cfg.Consumer.CommitInterval), readCtx: readCtx, abort: abort, handlerCtx: handlerCtx}
 	m.handover = guard
+	m.reporter = scheduler.ReporterOf(ctx)
 	m.descriptor.own = guard.Self
 
 	res := resources{handlers: fn.withDenialsPostponed(), isolationLock: isolationLock, requeueTopics: requeueTopics(client, cfg)}
@@ -185,7 +187,7 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	routes, _ := ctx.Value(diagnostics.RoutesKey{}).(string)
 	m.consumer, err = unexported.NewHandlerConsumer(client, consumerCfg, cluster.ConsumerInternals{
 		MemberSuffix: memberSuffix(crc32.Update(typeFingerprint(fn.single), crc32.IEEETable, []byte(routes))),
-		OnRevoking:   r.assignment.onRevoking,
+		Drainer:      r.assignment,
 		OnUnread:     r.poller.recordUnread,
 	})
 	if err != nil {

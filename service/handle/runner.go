@@ -15,7 +15,8 @@ import (
 // A record passes from the poller (poll.go) through the dispatcher (dispatch.go) to the workers
 // (attempt.go). Its result is committed by the committer (commit.go), or with its output by the
 // outputCommitter (outbox_commit.go). If it must wait long, the waitLogMover (wait_log_move.go) stores it.
-// The assignment (assignment.go) adds and drops partitions, and the jobController (control.go) cancels jobs.
+// The assignment (assignment.go) adds and drops partitions, after a revocation (revocation.go) has waited for
+// their calls. The jobController (control.go) cancels jobs.
 //
 // Each part owns its fields, and the others use only its methods. A part points to parts that newRunner
 // creates before it. The few calls in the other direction go through function fields, which are all set
@@ -143,6 +144,7 @@ func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) err
 		r.dispatcher.useStopGrace()
 	}
 	stuck := r.assignment.drain(cancelHandlers)
+	r.jobController.awaitResponse()
 	stop()
 	committers.Wait()
 	closeErr := r.consumer.Close() // commits through onRevoked

@@ -268,7 +268,7 @@ func (k *stateKeeper) pauseCause(s *partitionState) error {
 
 // load gives a home partition its store, unless it is given up first.
 func (k *stateKeeper) load(s *partitionState) {
-	ctx := s.attemptStartCtx
+	ctx := s.attemptStartCtx()
 	report := func(err error) {
 		if ctx.Err() == nil {
 			k.reportPause(s, fmt.Errorf("load partition %d: %w", s.tp.Partition, err))

@@ -7,13 +7,14 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/control"
 	"github.com/samsalog/samsa/service/internal/scheduler"
+	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
 // cancelAtOwner cancels a job that has entered its topic, and frees its ID unless other groups may read that.
 func (g *groupView) cancelAtOwner(ctx context.Context, r ref) (inTime bool, err error) {
 	rec, found := g.recordOf(ctx, r) // a wait log forgets it at the cancellation
 	if inTime, err = g.changeAtOwner(ctx, control.Cancel, r); err == nil && found {
-		scheduler.Discard(ctx, g.client, g.name, rec)
+		scheduler.Discard(ctx, g.client, g.name, jobtable.StatusCanceled, rec)
 	}
 	return inTime, err
 }

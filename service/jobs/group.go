@@ -39,6 +39,7 @@ type groupView struct {
 
 	members         []group.MemberInfo
 	sources         []*source // sorted
+	futureTopics    []string  // take the place of sources if the group does not exist
 	unlistedRunning int       // the running jobs that did not fit in their members' heartbeats
 
 	lookedUp []string // the existing topics that lookUp has returned

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
@@ -22,13 +23,17 @@ const maxSkippedOffsets = 1000
 //
 // List scans the parts of the wait topics that can contribute to the page, with little memory. If it
 // cannot read a partition, it says so in Page.Incomplete. If the group does not exist, the error matches
-// [samsa.ErrUnknownGroup].
+// [samsa.ErrUnknownGroup], unless Query.Topic names a topic with jobs. List then returns the scheduled ones, so a
+// test can see them before any handler has run.
 func List(ctx context.Context, client *samsa.Client, group string, q Query) (Page, error) {
 	sel, err := newSelection(q)
 	if err != nil {
 		return Page{}, wrapError(group, err)
 	}
 	g, err := describe(ctx, client, group)
+	if errors.Is(err, samsa.ErrUnknownGroup) {
+		g, err = describeUnstarted(ctx, client, group, q.Topic, err)
+	}
 	if err != nil {
 		return Page{}, wrapError(group, err)
 	}

@@ -41,6 +41,19 @@ func TestListShowsEveryStateWithAndWithoutHandlers(t *testing.T) {
 	})
 }
 
+func TestListShowsScheduledJobsBeforeAnyHandlerHasRun(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.scheduler()("later", time.Hour)
+		require.Equal(f, []string{"scheduled later 0"}, f.summary(jobs.Query{Topic: "orders"}))
+		require.Equal(f, []string{"scheduled later 0"}, f.summary(jobs.Query{Topic: "orders", ID: "later"}))
+		for _, topic := range []string{"", "out"} {
+			_, err := jobs.List(f.Context(), f.client, "mail", jobs.Query{Topic: topic})
+			require.ErrorIs(f, err, samsa.ErrUnknownGroup)
+			require.ErrorContains(f, err, "a topic that the query names")
+		}
+	})
+}
+
 func TestListShowsErrorOfShortRetry(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.config.Backoff = func(int) time.Duration { return 20 * time.Second }

@@ -7,17 +7,30 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/control"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
+// describeUnstarted returns the view of a group that does not exist yet, and will read a topic. If that has no
+// scheduler, it returns unknown with a remedy.
+func describeUnstarted(ctx context.Context, client *samsa.Client, group, topic string, unknown error) (*groupView, error) {
+	g := &groupView{client: client, router: unexported.Router(client), name: group, now: time.Now(), futureTopics: []string{topic}}
+	if topic == "" || len(g.scheduledTopics(ctx)) == 0 {
+		return nil, fmt.Errorf("%w; until its handlers have run, it has only the scheduled jobs of a topic that the query names", unknown)
+	}
+	return g, nil
+}
+
 // scheduledTopics returns the topics of the group that have a scheduler.
-func (g *groupView) scheduledTopics(ctx context.Context) (names []string) {
+func (g *groupView) scheduledTopics(ctx context.Context) []string {
+	names := slices.Clone(g.futureTopics)
 	for _, s := range g.sources {
 		if !s.isRequeue {
 			names = append(names, s.Topic)

@@ -46,6 +46,7 @@ type Item struct {
 	suspect      bool          // a loaded record that may have crashed the previous owner
 	followsKey   bool          // an earlier record with the same key is in memory
 	running      bool
+	awaitsTurn   bool // the running attempt has not reached its handler; see SetAwaitsTurn
 	finished     bool // also while a canceled record is still running
 	storing      bool // a write with a copy of the record is in progress
 	evicted      bool
@@ -71,6 +72,12 @@ func (it *Item) BlocksKey() bool { return it.nextWithKey != nil }
 
 // StartedAt returns when the current attempt started.
 func (it *Item) StartedAt() time.Time { return time.UnixMilli(it.startedAt) }
+
+// SetAwaitsTurn says whether the running attempt waits for other handlers. It is not listed as running meanwhile,
+// and its time counts from the end of that wait.
+func (it *Item) SetAwaitsTurn(waits bool, now time.Time) {
+	it.awaitsTurn, it.startedAt = waits, now.UnixMilli()
+}
 
 // isFirstAttempt reports whether the running attempt follows no failed or postponed one.
 func (it *Item) isFirstAttempt() bool { return it.Attempt == 1 && !it.attemptEndedWithoutCrash }

@@ -22,7 +22,7 @@ func (w *Window) VisitAttempted(visit func(it *Item, offset samsa.Offset, starte
 	for it := range w.items() {
 		switch {
 		case it.finished:
-		case it.running:
+		case it.running && !it.awaitsTurn:
 			visit(it, it.offset, time.UnixMilli(it.startedAt), it.job)
 		case it.LastError != "":
 			visit(it, it.offset, time.Time{}, it.job)

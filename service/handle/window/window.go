@@ -207,7 +207,7 @@ func (w *Window) Running() int { return w.runningAttempts }
 // LongestAttempt returns the record whose attempt has been in progress for the longest time, or nil.
 func (w *Window) LongestAttempt(now time.Time) (longest *Item, running time.Duration) {
 	for it := range w.runningItems() {
-		if d := now.Sub(time.UnixMilli(it.startedAt)); longest == nil || d > running {
+		if d := now.Sub(time.UnixMilli(it.startedAt)); !it.awaitsTurn && (longest == nil || d > running) {
 			longest, running = it, d
 		}
 	}

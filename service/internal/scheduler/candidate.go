@@ -57,6 +57,8 @@ type candidate struct {
 	timeouts         int
 	deliveryFailures int
 	deliveryErr      error
+
+	nextSweep time.Time // belongs to the owner's sweeper, and outlives one that has given way
 }
 
 func newCandidate(s *Service, n names) *candidate {

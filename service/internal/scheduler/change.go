@@ -29,16 +29,7 @@ func (s *Service) Reschedule(ctx context.Context, topic, id string, due time.Tim
 }
 
 func (s *Service) change(ctx context.Context, topic string, command jobtable.Command) (inTime bool, err error) {
-	n := namesOf(topic)
-	if used, err := n.isUsed(ctx, s.router); err != nil {
-		return false, err
-	} else if !used || command.ID == "" || len(command.ID) > jobtable.MaxIDBytes {
-		return false, ErrUnknownJob
-	}
-	if err := cluster.AwaitBufferedOutput(ctx, n.commands); err != nil {
-		return false, err
-	}
-	c, err := s.use(ctx, n)
+	c, err := s.useForKnownJob(ctx, topic, command.ID)
 	if err != nil {
 		return false, err
 	}
@@ -47,6 +38,21 @@ func (s *Service) change(ctx context.Context, topic string, command jobtable.Com
 	}
 	outcome, err := s.execute(ctx, c, command)
 	return outcome == jobtable.Done, err
+}
+
+// useForKnownJob is like use, but returns [ErrUnknownJob] if no job can have the ID. In a handler, it waits for
+// the jobs of earlier calls.
+func (s *Service) useForKnownJob(ctx context.Context, topic, id string) (*candidate, error) {
+	n := namesOf(topic)
+	if used, err := n.isUsed(ctx, s.router); err != nil {
+		return nil, err
+	} else if !used || id == "" || len(id) > jobtable.MaxIDBytes {
+		return nil, ErrUnknownJob
+	}
+	if err := cluster.AwaitBufferedOutput(ctx, n.commands); err != nil {
+		return nil, err
+	}
+	return s.use(ctx, n)
 }
 
 // Cancel is [Service.Cancel] for a caller without a service.

@@ -23,7 +23,7 @@ func (c *candidate) findUnsent(ctx context.Context, id string) (job unsentJob, f
 	}
 	for _, rec := range output.Records() {
 		if command, ok := c.commandFor(id, rec); ok {
-			job, found = unsentJob{output, job.replaces || command.Op == jobtable.Replace, command.Op == jobtable.Cancel}, true
+			job, found = unsentJob{output, job.replaces || command.Op == jobtable.Replace && !command.IfFree, command.Op == jobtable.Cancel}, true
 		}
 	}
 	return job, found

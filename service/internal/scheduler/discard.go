@@ -36,10 +36,12 @@ func ObserveKeptIDs(ctx context.Context) (_ context.Context, kept *atomic.Bool) 
 // Discard notifies the schedulers of delivered records that an operator has discarded for a group, and frees their
 // IDs where that is safe. It returns once later jobs are certain to follow that request, and needs no owner.
 //
+// A job with a claim ends with the given status, if the group is the one that the claim names, or the only reader.
+//
 // The records have been discarded anyway, so it reports an ID that stays in use as a warning, to the logger of
 // [callback.WithLogger] or else the client's.
-func Discard(ctx context.Context, client *samsa.Client, group string, recs ...samsa.Record) {
-	d := discarder{client: client, router: unexported.Router(client), group: group}
+func Discard(ctx context.Context, client *samsa.Client, group string, status jobtable.Status, recs ...samsa.Record) {
+	d := discarder{client: client, router: unexported.Router(client), group: group, status: status}
 	d.logger = cmp.Or(callback.Logger(ctx), d.router.Logger)
 	err := d.discard(ctx, recs)
 	if err != nil {
@@ -56,6 +58,7 @@ type discarder struct {
 	router *cluster.Router
 	logger *slog.Logger
 	group  string
+	status jobtable.Status
 	keptID bool
 }
 
@@ -74,12 +77,21 @@ func (d *discarder) discard(ctx context.Context, recs []samsa.Record) error {
 	var commands []samsa.Record
 	for i, jobs := range all {
 		reason := reasons[i]
-		if reason != nil {
+		var unclaimed []samsa.Record
+		for _, rec := range jobs.recs {
+			switch claim, ok := jobtable.ClaimOf(rec.Headers); {
+			case !ok:
+				unclaimed = append(unclaimed, rec)
+			case claim.Group == d.group, reason == nil: // the group may have been renamed
+				commands = append(commands, jobs.recordOfEnd(endOf(&rec, d.status)))
+			}
+		}
+		if reason != nil && len(unclaimed) > 0 {
 			d.keptID = true
 			d.logger.Warn("IDs of discarded jobs stay in use until their IDWindow ends", "group", d.group, "topic", jobs.topic,
-				"jobs", len(jobs.recs), "id", IDOf(jobs.recs[0].Headers), "reason", reason, "remedy", replaceRemedy)
+				"jobs", len(unclaimed), "id", IDOf(unclaimed[0].Headers), "reason", reason, "remedy", replaceRemedy)
 		}
-		for _, rec := range jobs.recs {
+		for _, rec := range unclaimed {
 			command, err := d.commandFor(jobs.names, rec, reason == nil)
 			if err != nil {
 				return err

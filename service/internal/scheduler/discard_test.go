@@ -21,7 +21,7 @@ func TestDiscardFreesValidIDsOnlyForTheOnlyReader(t *testing.T) {
 				recs = append(recs, deliveryOf(f.topic, id, jobtable.Payload{}))
 			}
 			ctx, kept := ObserveKeptIDs(t.Context())
-			Discard(ctx, f.service.client, "billing", recs...)
+			Discard(ctx, f.service.client, "billing", jobtable.StatusCanceled, recs...)
 			require.Equal(t, freed == "", kept.Load(), reader)
 
 			commands, _, err := f.fetchCommands(ctx)

@@ -20,4 +20,7 @@
 //
 // meter.go enforces that limit. send_order.go keeps a job in order with the other records of its key.
 // discard.go decides whether the ID of a discarded job may be freed.
+//
+// The ID of a job with a claim is in use until its group has ended it. The handlers report that (report.go), callers
+// wait for it (status.go), and the owner looks for ends that have gone unreported (sweep.go).
 package scheduler

@@ -30,6 +30,7 @@ type model struct {
 	cluster  *samsatest.Cluster
 	services [3]atomic.Pointer[scheduler.Service]
 	stops    [3]func()
+	startApp func(*testing.T, samsa.BrokerID, *samsa.Client) (stop func()) // takes the place of the service, unless it is nil
 }
 
 // An expectation is what a sender has been told about its job.
@@ -59,8 +60,10 @@ func TestModelDeliversEachJobOnce(t *testing.T) {
 	})
 }
 
-func newModel(t *testing.T, store backup.Store) *model {
-	m := &model{t: t, cluster: samsatest.SetupConfig(t, samsatest.Config{Brokers: 3, Timeout: time.Minute})}
+func newModel(t *testing.T, store backup.Store) *model { return newModelWith(t, store, nil) }
+
+func newModelWith(t *testing.T, store backup.Store, startApp func(*testing.T, samsa.BrokerID, *samsa.Client) func()) *model {
+	m := &model{t: t, startApp: startApp, cluster: samsatest.SetupConfig(t, samsatest.Config{Brokers: 3, Timeout: time.Minute})}
 	_, err := backup.Recover(t.Context(), m.cluster.Client(), store)
 	require.NoError(t, err)
 	require.NoError(t, m.cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topic, Partitions: 2}))
@@ -71,6 +74,10 @@ func newModel(t *testing.T, store backup.Store) *model {
 }
 
 func (m *model) start(id samsa.BrokerID) {
+	if m.startApp != nil {
+		m.stops[id-1] = m.startApp(m.t, id, m.cluster.Broker(id).Client())
+		return
+	}
 	s, stop := startService(m.t, m.cluster.Broker(id).Client(), slog.New(slog.DiscardHandler))
 	m.services[id-1].Store(s)
 	m.stops[id-1] = stop

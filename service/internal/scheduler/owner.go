@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
@@ -91,16 +93,28 @@ func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topic
 	if c.deliveryFailures > 1 { // commands must get through even if no delivery does
 		o.pausedUntil = time.Now().Add(min(time.Second<<min(c.deliveryFailures-2, 10), maxPause))
 	}
-	for ctx.Err() == nil {
-		caughtUp, err := o.runRound(ctx)
-		if err != nil {
-			return err
+	return o.runRounds(ctx)
+}
+
+// runRounds returns when a round or the sweeper fails, or ctx ends.
+func (o *owner) runRounds(ctx context.Context) error {
+	sweeper := &sweeper{candidate: o.candidate, producer: o.producer, wakeup: make(chan struct{}, 1)}
+	tasks, ctx := errgroup.WithContext(ctx)
+	tasks.Go(func() error { return sweeper.run(ctx) })
+	tasks.Go(func() error {
+		for ctx.Err() == nil {
+			caughtUp, err := o.runRound(ctx)
+			if err != nil {
+				return err
+			}
+			sweeper.setFirstCheck(o.index.FirstCheck())
+			if o.trim(ctx); caughtUp {
+				o.activity.sleep(ctx, o.deadlines)
+			}
 		}
-		if o.trim(ctx); caughtUp {
-			o.activity.sleep(ctx, o.deadlines)
-		}
-	}
-	return ctx.Err()
+		return ctx.Err()
+	})
+	return tasks.Wait()
 }
 
 // takeOver loads the table and finds the next command.

@@ -176,6 +176,7 @@ func (o *owner) deliverDue(ctx context.Context, r *jobtable.Round, at int64) err
 func (o *owner) commit(ctx context.Context, r *jobtable.Round) error {
 	checkpoint := r.Checkpoint()
 	checkpoint.Commands, checkpoint.RoundStart = o.cursor, o.nextEntry
+	checkpoint.Previous = o.checkpoint.RoundStart
 	recs := make([]samsa.Record, 0, len(r.Deliveries)+len(r.Writes)+1)
 	for _, e := range r.Deliveries {
 		rec := deliveryOf(o.topic, e.ID, e.Payload)

@@ -42,25 +42,32 @@ func (s *Service) execute(ctx context.Context, c *candidate, command jobtable.Co
 
 // roundTrip is like execute, but returns any final result without an error.
 func (s *Service) roundTrip(ctx context.Context, c *candidate, command jobtable.Command) (response, error) {
-	command.Token = rand.Int64() | 1
+	w := s.addWaiter(c.names, command.ID)
+	defer s.removeWaiter(w)
+	return s.exchange(ctx, c, w, command)
+}
+
+// exchange appends a command, and waits until w has its result.
+func (s *Service) exchange(ctx context.Context, c *candidate, w *waiter, command jobtable.Command) (response, error) {
+	command.Token = w.token
 	rec, err := c.recordOf(s.router, command)
 	if err != nil {
 		return response{}, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, resultTimeout, samsa.ErrTimeout)
 	defer cancel()
-	w := &waiter{token: command.Token, key: jobtable.KeyOf(command.ID), done: make(chan struct{})}
-	r := s.addWaiter(c.names, w)
-	if err = r.await(ctx, r.positioned); err == nil {
+	if err = w.reader.await(ctx, w.reader.positioned); err == nil {
 		_, err = s.producer.Send(ctx, rec)
 	}
 	if err != nil {
-		s.removeWaiter(r, w)
 		return response{}, s.router.Explain(ctx, err, cluster.OnTopics(c.commands, c.table))
 	}
-	err = r.await(ctx, w.done)
+	err = w.reader.await(ctx, w.done)
 	err = s.router.Explain(ctx, err, cluster.OnTopics(c.commands, c.table))
-	switch resp := s.removeWaiter(r, w); resp.result.Outcome {
+	s.mu.Lock()
+	resp := w.response
+	s.mu.Unlock()
+	switch resp.result.Outcome {
 	case jobtable.Queued:
 		return resp, fmt.Errorf("%w: the job is stored, but still waits for earlier ones: %w", samsa.ErrOutcomeUnknown, err)
 	case 0:
@@ -77,14 +84,18 @@ func (s *Service) roundTrip(ctx context.Context, c *candidate, command jobtable.
 type response struct {
 	result  jobtable.Result
 	summary jobtable.Summary
+	status  jobtable.Status // of the waiter's key after that round, if the command was a query
 }
 
 // A waiter is a call that waits for its result.
 type waiter struct {
-	token int64
-	key   jobtable.Key
+	reader *resultReader
+	token  int64
+	key    jobtable.Key
 	response
 	done chan struct{}
+
+	follower *follower // nil unless the call goes on to wait for the end of its job
 }
 
 // A resultReader follows the end of a table for as long as calls are waiting.
@@ -94,11 +105,13 @@ type resultReader struct {
 	stop       context.CancelCauseFunc
 	positioned chan struct{} // closed once the reader will see the result of any new command
 
-	waiters map[int64]*waiter          // by token
-	queued  map[jobtable.Key][]*waiter // they wait for the next change of their entry
+	waiters   map[int64]*waiter          // by token
+	queued    map[jobtable.Key][]*waiter // they wait for the next change of their entry
+	followers followers
 }
 
-func (s *Service) addWaiter(n names, w *waiter) *resultReader {
+func (s *Service) addWaiter(n names, id string) *waiter {
+	w := &waiter{token: rand.Int64() | 1, key: jobtable.KeyOf(id), done: make(chan struct{})}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.readers[n.topic]
@@ -109,20 +122,20 @@ func (s *Service) addWaiter(n names, w *waiter) *resultReader {
 			s.goroutines.Go(func() { r.stop(s.readResults(r)) })
 		}
 	}
-	r.waiters[w.token] = w
-	return r
+	r.waiters[w.token], w.reader = w, r
+	return w
 }
 
-// removeWaiter returns the waiter's response, which is zero if none has arrived.
-func (s *Service) removeWaiter(r *resultReader, w *waiter) response {
+func (s *Service) removeWaiter(w *waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	r := w.reader
+	r.followers.remove(w)
 	if delete(r.waiters, w.token); len(r.waiters) == 0 {
 		if r.stop(nil); s.readers[r.topic] == r {
 			delete(s.readers, r.topic)
 		}
 	}
-	return w.response
 }
 
 func (r *resultReader) await(ctx context.Context, event <-chan struct{}) error {
@@ -169,11 +182,17 @@ func (r *resultReader) dispatch(rec *log.Record) {
 			close(w.done)
 		}
 		delete(r.queued, jobtable.Key(rec.Key))
+		r.followers.noteEntry(jobtable.Key(rec.Key))
 		return
 	}
 	checkpoint, err := jobtable.DecodeCheckpoint(rec.Value)
 	if err != nil { // another kind of record
 		return
+	}
+	r.followers.noteCheckpoint(&checkpoint)
+	statuses := make(map[jobtable.Key]jobtable.Status, len(checkpoint.Statuses))
+	for _, s := range checkpoint.Statuses {
+		statuses[s.Key] = s.Status
 	}
 	for _, result := range checkpoint.Results {
 		w := r.waiters[result.Token]
@@ -181,7 +200,8 @@ func (r *resultReader) dispatch(rec *log.Record) {
 			continue
 		}
 		w.result, w.result.Outcome = result, cmp.Or(result.Outcome, jobtable.Refused)
-		w.summary = checkpoint.Summary
+		w.summary, w.status = checkpoint.Summary, statuses[w.key]
+		r.followers.add(w)
 		if result.Outcome == jobtable.Queued {
 			r.queued[w.key] = append(r.queued[w.key], w)
 		} else {

@@ -47,6 +47,9 @@ type Request struct {
 	RejectRepeat bool // Send returns ErrRepeatedJob instead of nil
 
 	HasDelay bool // the sender has given a Delay, which may be 0
+
+	UniqueFor string // the group until whose end of the job its ID is in use; empty if the window counts from the delivery
+	Successor bool   // the running job with the ID sends it, and will report its end first
 }
 
 // Send waits until the job is stored, or dropped as a repeat. If the job is due, it waits for the delivery.
@@ -147,6 +150,7 @@ func (req Request) command(now time.Time) (c jobtable.Command, err error) {
 		return c, errors.New("Replace needs an ID that is not empty")
 	case req.ID == "":
 		req.ID, window = cluster.NewUUID().String(), generatedWindow
+		req.UniqueFor = ""
 	case len(req.ID) > jobtable.MaxIDBytes:
 		return c, fmt.Errorf("%w: the ID has %d bytes; the limit is %d", samsa.ErrTooLarge, len(req.ID), jobtable.MaxIDBytes)
 	}
@@ -157,8 +161,12 @@ func (req Request) command(now time.Time) (c jobtable.Command, err error) {
 		Op: jobtable.Send, ID: req.ID, Immediate: !req.Due.After(now), Window: max(window.Milliseconds(), 1),
 		Payload: jobtable.Payload{Key: req.Record.Key, Value: req.Record.Value, Headers: req.Record.Headers},
 	}
-	if req.Replace {
-		c.Op = jobtable.Replace
+	if req.Replace || req.Successor {
+		c.Op, c.IfFree = jobtable.Replace, !req.Replace
+	}
+	c.Payload.Headers = withoutHeader(c.Payload.Headers, jobtable.ClaimHeader) // it may have been copied from another job
+	if req.UniqueFor != "" {
+		c.Payload.Headers = append(c.Payload.Headers, jobtable.Claim{Token: rand.Uint64(), Group: req.UniqueFor}.Header())
 	}
 	c.Due, err = dueMillis(req.Due)
 	return c, err
@@ -178,8 +186,13 @@ func dueMillis(due time.Time) (int64, error) {
 // deliveryOf returns the record of a job. Its topic never comes from a command, so a sender cannot make
 // the owner write elsewhere.
 func deliveryOf(topic, id string, p jobtable.Payload) samsa.Record {
-	headers := slices.DeleteFunc(slices.Clone(p.Headers), func(h samsa.Header) bool { return h.Key == IDHeader })
+	headers := withoutHeader(p.Headers, IDHeader)
 	return samsa.Record{Topic: topic, Key: p.Key, Value: p.Value, Headers: append(headers, samsa.Header{Key: IDHeader, Value: []byte(id)})}
+}
+
+// withoutHeader returns a copy of headers.
+func withoutHeader(headers []samsa.Header, key string) []samsa.Header {
+	return slices.DeleteFunc(slices.Clone(headers), func(h samsa.Header) bool { return h.Key == key })
 }
 
 // IDOf returns the ID in the headers of a delivered record, or "".
@@ -193,8 +206,13 @@ func IDOf(headers []samsa.Header) string {
 }
 
 func (n names) recordOf(router *cluster.Router, c jobtable.Command) (samsa.Record, error) {
-	key, value := binary.BigEndian.AppendUint64(nil, rand.Uint64()), c.Encode() // see fingerprintOf
-	return samsa.Record{Topic: n.commands, Key: key, Value: value}, checkSize(value, n.maxCommandBytes(router))
+	rec := n.uncheckedRecordOf(c)
+	return rec, checkSize(rec.Value, n.maxCommandBytes(router))
+}
+
+func (n names) uncheckedRecordOf(c jobtable.Command) samsa.Record {
+	key := binary.BigEndian.AppendUint64(nil, rand.Uint64()) // see fingerprintOf
+	return samsa.Record{Topic: n.commands, Key: key, Value: c.Encode()}
 }
 
 // maxCommandBytes returns the size of the largest command whose job fits in the table.

@@ -20,8 +20,9 @@ const (
 	checkpointTag = 'C'
 	summaryPrefix = "jobs1:"
 
-	targetField  = 1
-	maxNameBytes = 249
+	targetField   = 1
+	statusesField = 2
+	maxNameBytes  = 249
 )
 
 // An Outcome is the effect of a command.
@@ -90,6 +91,13 @@ type Checkpoint struct {
 	Upcoming   []log.Offset
 	Results    []Result
 	Target     Target // zero if the writer was of an earlier release
+
+	// Statuses has the jobs with a claim that have ended in the round, in order, and then the status of each
+	// queried ID at the end of the round. The entries do not show an end that a new job has followed at once.
+	Statuses []KeyStatus
+	// Previous is the RoundStart of the previous checkpoint, so that a reader notices if it has missed one. It is 0
+	// if the writer was of release 0.9.0.
+	Previous log.Offset
 }
 
 // Encode returns the stored form of c.
@@ -121,6 +129,15 @@ func (c Checkpoint) Encode() []byte {
 			w.Int64(int64(t.Since))
 		})
 	}
+	if c.Previous != 0 || len(c.Statuses) > 0 {
+		w.Field(statusesField, func(w *wire.Writer) {
+			w.Int64(int64(c.Previous))
+			w.Count(len(c.Statuses))
+			for _, s := range c.Statuses {
+				s.write(w)
+			}
+		})
+	}
 	return w.Bytes()
 }
 
@@ -148,8 +165,12 @@ func DecodeCheckpoint(b []byte) (Checkpoint, error) {
 		c.Results = append(c.Results, Result{Token: r.Int64(), Outcome: Outcome(r.Uint8()), Error: r.String(maxErrorBytes)})
 	}
 	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == targetField {
+		switch field {
+		case targetField:
 			c.Target = Target{Name: r.String(maxNameBytes), ID: r.ID(), Since: log.Offset(r.Int64())}
+		case statusesField:
+			c.Previous = log.Offset(r.Int64())
+			c.Statuses = wire.List(r, math.MaxInt32, len(Key{})+1, func() KeyStatus { return readKeyStatus(r) })
 		}
 	})
 	return c, err

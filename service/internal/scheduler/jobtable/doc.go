@@ -13,4 +13,7 @@
 //	Discarded    no entry   Pending     marked      Canceled
 //	with Forget  no entry   Pending     no entry    Canceled
 //	timer                   Delivered   no entry    no entry
+//
+// A delivered job with a [Claim] differs. It is queued, and no timer removes it, until an [End] names its
+// claim. From then on, Send starts a new job, and the entry only remembers the outcome for its window.
 package jobtable

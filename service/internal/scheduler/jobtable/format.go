@@ -25,9 +25,13 @@ const (
 	probeField     = 1
 	forgetField    = 2
 	discardedField = 3
+	queryField     = 4
+	endField       = 5
+	ifFreeField    = 6
 
-	// The optional field of an entry.
+	// The optional fields of an entry.
 	entryDiscardedField = 1
+	entryClaimField     = 2
 )
 
 // A Key is the hash of an ID, and the record key of its entry. The hash is cryptographic, because the
@@ -80,6 +84,14 @@ type Command struct {
 	// Forget repeats Discarded if no other group reads the topic, and then frees the ID. Release 0.5.0 knows only
 	// this field, and sets it without that check.
 	Forget string
+
+	// Query asks for the status of the job with this ID, which the round's checkpoint then lists. End reports the
+	// end of a job with a [Claim], unless it is zero. Both are sent like a probe.
+	Query string
+	End   End
+	// IfFree makes Replace give way to a job that is pending or unfinished. A job sends its successor in this way,
+	// because an owner of release 0.9.0 would drop a Send.
+	IfFree bool
 }
 
 // Encode returns the stored form of c.
@@ -101,6 +113,15 @@ func (c Command) Encode() []byte {
 	if c.Discarded != "" {
 		w.Field(discardedField, func(w *wire.Writer) { w.String(c.Discarded) })
 	}
+	if c.Query != "" {
+		w.Field(queryField, func(w *wire.Writer) { w.String(c.Query) })
+	}
+	if c.End != (End{}) {
+		w.Field(endField, c.End.write)
+	}
+	if c.IfFree {
+		w.Field(ifFreeField, func(w *wire.Writer) { w.Bool(true) })
+	}
 	return w.Bytes()
 }
 
@@ -116,6 +137,12 @@ func DecodeCommand(b []byte) (Command, error) {
 			c.Forget = r.String(MaxIDBytes)
 		case discardedField:
 			c.Discarded = r.String(MaxIDBytes)
+		case queryField:
+			c.Query = r.String(MaxIDBytes)
+		case endField:
+			c.End = readEnd(r)
+		case ifFreeField:
+			c.IfFree = r.Bool()
 		}
 	})
 	switch {
@@ -127,6 +154,8 @@ func DecodeCommand(b []byte) (Command, error) {
 		return c, errors.New("the ID is empty")
 	case !isTime(c.Due) || !isTime(c.Window):
 		return c, errTimeRange
+	case !c.End.Status.IsFinal():
+		return c, fmt.Errorf("a job cannot end with status %d", c.End.Status)
 	}
 	return c, nil
 }
@@ -150,14 +179,19 @@ type Head struct {
 	Failures int32 // of the delivery
 
 	Discarded bool // a group has discarded the delivered job; it only makes a repeat worth a warning
+
+	// Status is unknown unless the job was delivered with a Claim. StatusQueued keeps the ID in use beyond At. To
+	// release 0.9.0, which ignores it, such a job is an ordinary delivered one.
+	Status Status
 }
 
-// An Entry is the value of a [Key] in the table. Unless it is pending, it has only a head.
+// An Entry is the value of a [Key] in the table. Unless it is pending, it has only a head and a claim.
 type Entry struct {
 	Head
 	ID      string
 	Error   string // of the latest failure
 	Payload Payload
+	Claim   Claim // zero if Status is unknown
 }
 
 // Encode returns the stored form of e.
@@ -174,6 +208,13 @@ func (e Entry) Encode() []byte {
 	if e.Discarded {
 		w.Field(entryDiscardedField, func(w *wire.Writer) { w.Bool(true) })
 	}
+	if e.Status != StatusUnknown {
+		w.Field(entryClaimField, func(w *wire.Writer) {
+			w.Uint8(uint8(e.Status))
+			w.Int64(int64(e.Claim.Token))
+			w.String(e.Claim.Group)
+		})
+	}
 	return w.Bytes()
 }
 
@@ -185,8 +226,12 @@ func DecodeEntry(b []byte) (Entry, error) {
 		ID:   r.String(MaxIDBytes), Error: r.String(maxErrorBytes), Payload: readPayload(r),
 	}
 	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == entryDiscardedField {
+		switch field {
+		case entryDiscardedField:
 			e.Discarded = r.Bool()
+		case entryClaimField:
+			e.Status = Status(r.Uint8())
+			e.Claim = Claim{Token: uint64(r.Int64()), Group: r.String(maxNameBytes)}
 		}
 	})
 	switch {

@@ -16,6 +16,7 @@ const unwritten log.Offset = -1
 type Index struct {
 	items    map[Key]*item
 	pending  queue
+	queued   queue // by Head.CheckAt
 	finished queue
 	failed   int64
 	sequence int64 // the highest in any entry
@@ -30,9 +31,13 @@ type item struct {
 	state        State
 	failed       bool
 	discarded    bool
+	status       Status
 }
 
 func (a *item) before(b *item) bool { return a.at < b.at || a.at == b.at && a.sequence < b.sequence }
+
+// isUnfinished reports whether the ID is in use whatever the time.
+func (a *item) isUnfinished() bool { return a.state == Pending || a.status == StatusQueued }
 
 // Replay applies a record of the table, whose value is nil for a tombstone. It removes an ID whose entry
 // is malformed, because compaction will remove the previous entry.
@@ -62,6 +67,9 @@ func (x *Index) FirstDue() (at int64, ok bool) { return x.pending.first() }
 // FirstExpiry returns the earliest end of a window, if an ID is remembered.
 func (x *Index) FirstExpiry() (at int64, ok bool) { return x.finished.first() }
 
+// FirstCheck returns the earliest [Head.CheckAt], if a job is queued.
+func (x *Index) FirstCheck() (at int64, ok bool) { return x.queued.first() }
+
 // Upcoming returns the sorted offsets of the n jobs that are due first, except for those that the current
 // round has changed.
 func (x *Index) Upcoming(n int) []log.Offset {
@@ -87,13 +95,17 @@ func (x *Index) Due(at int64, n int) (offsets []log.Offset) {
 	return offsets
 }
 
-// LoadedBy returns the offset of the entry that a command would load, if it cancels or reschedules a pending job.
+// LoadedBy returns the offset of the entry that a command would load, if it changes a pending job or ends a queued one.
 func (x *Index) LoadedBy(c Command) (offset log.Offset, ok bool) {
 	if c.Op != Cancel && c.Op != Reschedule {
 		return 0, false
 	}
-	it := x.items[KeyOf(c.ID)]
-	if it == nil || it.state != Pending || it.offset == unwritten {
+	key := c.End.Key
+	if c.End == (End{}) {
+		key = KeyOf(c.ID)
+	}
+	it := x.items[key]
+	if it == nil || !it.isUnfinished() || it.offset == unwritten {
 		return 0, false
 	}
 	return it.offset, true
@@ -109,7 +121,10 @@ func (x *Index) set(key Key, h Head, offset log.Offset) {
 		}
 		x.items[key] = it
 	}
-	*it = item{key: key, at: h.At, sequence: h.Sequence, offset: offset, state: h.State, failed: h.Failures > 0, discarded: h.Discarded}
+	*it = item{key: key, at: h.At, sequence: h.Sequence, offset: offset, state: h.State, failed: h.Failures > 0, discarded: h.Discarded, status: h.Status}
+	if it.status == StatusQueued {
+		it.at = h.CheckAt()
+	}
 	heap.Push(x.queueOf(it), it)
 	if it.failed {
 		x.failed++
@@ -124,7 +139,7 @@ func (x *Index) remove(key Key) {
 	}
 	if x.peak > 1024 && len(x.items) < x.peak/4 { // maps and slices do not shrink by themselves
 		x.items, x.peak = maps.Collect(maps.All(x.items)), len(x.items)
-		x.pending, x.finished = slices.Clone(x.pending), slices.Clone(x.finished)
+		x.pending, x.queued, x.finished = slices.Clone(x.pending), slices.Clone(x.queued), slices.Clone(x.finished)
 	}
 }
 
@@ -136,8 +151,11 @@ func (x *Index) dequeue(it *item) {
 }
 
 func (x *Index) queueOf(it *item) *queue {
-	if it.state == Pending {
+	switch {
+	case it.state == Pending:
 		return &x.pending
+	case it.status == StatusQueued:
+		return &x.queued
 	}
 	return &x.finished
 }

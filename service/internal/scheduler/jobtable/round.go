@@ -74,6 +74,9 @@ type Round struct {
 	results []Result
 	queued  map[int]Key // by position in results
 	bytes   int         // of the current stage
+
+	statuses []KeyStatus // of the jobs that have ended
+	queries  []Key
 }
 
 // Full reports whether further commands should wait for the next round.
@@ -83,16 +86,16 @@ func (r *Round) Full() bool { return r.bytes >= min(cmp.Or(r.MaxBytes, stageByte
 func (r *Round) Apply(c Command) (err error) {
 	r.bytes += stepBytes + len(c.ID) + c.Payload.size()
 	key, result := KeyOf(c.ID), Result{Outcome: Done}
-	var state State
-	if it := r.Index.items[key]; it != nil && (it.state == Pending || r.Now < it.at) {
-		state = it.state
-	}
-	switch {
+	switch state := r.stateOf(key); {
 	case c.Probe != "":
 		result = r.admit(KeyOf(c.Probe))
+	case c.Query != "":
+		r.queries = append(r.queries, KeyOf(c.Query))
+	case c.End != End{}:
+		err = r.end(c.End)
 	case c.Discarded != "", c.Forget != "":
 		err = r.discard(c)
-	case c.Op == Send && (state == Pending || state == Delivered) && !r.wentToDeletedTopic(key):
+	case r.isRepeat(key, c):
 		result = r.dropRepeat(key, c.ID)
 	case c.Op == Send, c.Op == Replace:
 		result, err = r.start(key, c)
@@ -108,6 +111,27 @@ func (r *Round) Apply(c Command) (err error) {
 	}
 	r.respond(c, result)
 	return err
+}
+
+// stateOf returns the state of an ID, or 0 if it is unknown or its window has ended.
+func (r *Round) stateOf(key Key) State {
+	if it := r.Index.items[key]; it != nil && (it.isUnfinished() || r.Now < it.at) {
+		return it.state
+	}
+	return 0
+}
+
+// isRepeat reports whether a command is a new job that has to give way to the one with its ID.
+func (r *Round) isRepeat(key Key, c Command) bool {
+	state := r.stateOf(key)
+	if state != Pending && state != Delivered || r.wentToDeletedTopic(key) {
+		return false
+	}
+	it := r.Index.items[key]
+	if it.isUnfinished() {
+		return c.Op == Send || c.IfFree
+	}
+	return c.Op == Send && it.status == StatusUnknown
 }
 
 // wentToDeletedTopic reports whether a known job was delivered to a predecessor of the topic, so that no reader of
@@ -127,11 +151,11 @@ func (r *Round) dropRepeat(key Key, id string) Result {
 	return Result{Outcome: Repeat, Error: "a group has discarded the job with this ID, but others may have handled it"}
 }
 
-// discard frees or marks the ID of a delivered job. It does not affect a later job with the ID.
+// discard frees or marks the ID of a delivered job. It does not affect a later job with the ID, or one with a claim.
 func (r *Round) discard(c Command) error {
 	key := KeyOf(cmp.Or(c.Discarded, c.Forget))
 	it := r.Index.items[key]
-	if it == nil || it.state != Delivered {
+	if it == nil || it.state != Delivered || it.status != StatusUnknown {
 		return nil
 	}
 	e, err := r.load(key)
@@ -260,10 +284,14 @@ func (r *Round) Checkpoint() Checkpoint {
 			r.results[i].Outcome = Done
 		}
 	}
+	statuses := r.statuses
+	for _, key := range r.queries {
+		statuses = append(statuses, KeyStatus{key, r.statusOf(key)})
+	}
 	firstDue, _ := x.FirstDue()
 	return Checkpoint{
 		Summary:  Summary{Time: r.Now, IDs: int64(len(x.items)), Pending: int64(len(x.pending)), Failed: x.failed, FirstDue: firstDue, Paused: truncateError(r.Paused)},
-		Upcoming: x.Upcoming(MaxUpcoming), Results: r.results, Target: r.Target,
+		Upcoming: x.Upcoming(MaxUpcoming), Results: r.results, Target: r.Target, Statuses: statuses,
 	}
 }
 
@@ -286,7 +314,14 @@ func (r *Round) schedule(key Key, e Entry, due int64) {
 }
 
 func (r *Round) finish(key Key, e Entry, state State) {
-	r.write(key, &Entry{Head: Head{State: state, At: min(r.Now+e.Window, MaxTime), Window: e.Window}})
+	finished := Entry{Head: Head{State: state, At: min(r.Now+e.Window, MaxTime), Window: e.Window}}
+	switch claim, ok := ClaimOf(e.Payload.Headers); {
+	case ok && state == Delivered:
+		finished.Status, finished.Claim = StatusQueued, claim
+	case ok:
+		r.statuses = append(r.statuses, KeyStatus{key, StatusCanceled})
+	}
+	r.write(key, &finished)
 }
 
 func (r *Round) load(key Key) (e Entry, err error) {

@@ -1,0 +1,127 @@
+package handle_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/jobs"
+)
+
+// sendTo sends a job of a kind to one partition, and lets it start.
+func (j *longJobs) sendTo(n samsa.PartitionID, kind string) {
+	p, err := j.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	require.NoError(j, err)
+	_, err = p.Send(j.Context(), samsa.Record{Topic: "orders", Partition: n, Value: fmt.Appendf(nil, "%s %d", kind, n)})
+	require.NoError(j, err)
+	require.NoError(j, p.Close())
+	time.Sleep(10 * time.Second)
+}
+
+// stopInBackground lets a stop begin, and returns a function that waits for its end.
+func (j *longJobs) stopInBackground(stop func() error) (wait func()) {
+	var stopping sync.WaitGroup
+	stopping.Go(func() { _ = stop() }) // wait reports the result
+	time.Sleep(time.Second)
+	return func() {
+		stopping.Wait()
+		require.NoError(j, stop())
+	}
+}
+
+func TestLongJobHoldsOnlyItsPartitionInARebalance(t *testing.T) {
+	withLongJobs(t, "first", func(j *longJobs) {
+		j.join("first", j.client)
+		j.sendTo(longJobPartitions-1, "long") // the assignor moves the last partitions
+		j.join("second", j.client)
+		j.probe()
+		j.requireCalls(map[string]int{"first finished first": 6, "first running long": 1, "first finished short": 3, "second finished short": 2})
+		time.Sleep(longJobTime)
+		j.requireCalls(map[string]int{"first finished first": 6, "first finished long": 1, "first finished short": 3, "second finished short": 3})
+	})
+}
+
+// The job outlasts both Grace and the rebalance timeout.
+func TestLongJobHoldsOnlyItsPartitionInAStop(t *testing.T) {
+	withLongJobs(t, "first", func(j *longJobs) {
+		j.cfg.Grace, j.cfg.Consumer.RebalanceTimeout, j.cfg.StopGrace = 0, 0, longGrace
+		stop := j.join("first", j.client)
+		j.sendTo(0, "long")
+		wait := j.stopInBackground(stop)
+		j.join("second", j.client)
+		j.probe()
+		j.requireCalls(map[string]int{"first finished first": 6, "first running long": 1, "second finished short": 5})
+		wait()
+		time.Sleep(time.Second)
+		j.requireCalls(map[string]int{"first finished first": 6, "first finished long": 1, "second finished short": 6})
+		require.Len(j, j.values("refunds"), 13)
+	})
+}
+
+func TestStoppingMemberWithInstanceIDReleasesNothing(t *testing.T) {
+	withLongJobs(t, "first", func(j *longJobs) {
+		j.cfg.Consumer.InstanceID = "a"
+		stop := j.join("first", j.client)
+		j.cfg.Consumer.InstanceID = "b"
+		j.join("second", j.client)
+		j.sendTo(0, "long")
+		wait := j.stopInBackground(stop)
+		j.probe()
+		j.requireCalls(map[string]int{"first finished first": 6, "first running long": 1, "second finished short": 3})
+		wait()
+	})
+}
+
+// A stop that is announced costs the group one more epoch.
+func TestStopIsAnnouncedOnlyIfCallsOutlastReleaseDelay(t *testing.T) {
+	for callTime, epochs := range map[time.Duration]int{99 * time.Millisecond: 1, 101 * time.Millisecond: 2} {
+		withLongJobs(t, "first", func(j *longJobs) {
+			ctx, cancel := context.WithCancel(j.Context())
+			defer cancel()
+			require.NoError(j, handle.Run(ctx, j.client, j.cfg, func(context.Context, samsa.Record) error {
+				cancel()
+				time.Sleep(callTime)
+				return nil
+			}))
+			info, err := unexported.Router(j.client).Groups().Describe(j.Context(), "mail")
+			require.NoError(j, err)
+			require.EqualValues(j, 1+epochs, info.Epoch, callTime)
+		})
+	}
+}
+
+func TestRunningJobCanBeCanceledWhileItsPartitionLeaves(t *testing.T) {
+	for _, stops := range []bool{false, true} {
+		withLongJobs(t, "first", func(j *longJobs) {
+			j.cfg.Timeout = longGrace // or else a cancellation would not end the call's context
+			stop, wait := j.join("first", j.client), func() {}
+			j.sendTo(longJobPartitions-1, "long")
+			if stops {
+				wait = j.stopInBackground(stop)
+			}
+			j.join("second", j.client)
+			page, err := jobs.List(j.Context(), j.client, "mail", jobs.Query{State: jobs.Running})
+			require.NoError(j, err)
+			require.Len(j, page.Jobs, 1)
+
+			began := time.Now()
+			inTime, err := jobs.Cancel(j.Context(), j.client, "mail", page.Jobs[0].Ref)
+			require.NoError(j, err)
+			require.False(j, inTime)
+			wait()
+			require.Less(j, time.Since(began), time.Second)
+			j.probe()
+			calls := j.callCounts()
+			require.Equal(j, 1, calls["first canceled long"])
+			require.Zero(j, calls["second running long"])
+			require.Equal(j, 6, calls["first finished short"]+calls["second finished short"])
+		})
+	}
+}

@@ -1,0 +1,118 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/scheduler"
+	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
+)
+
+// A JobStatus says how far a job of a topic with [Topic.UniqueUntilHandled] has come.
+type JobStatus string
+
+// The statuses of a job. The last three are final.
+const (
+	JobScheduled JobStatus = "scheduled" // it waits for its due time
+	JobQueued    JobStatus = "queued"    // it is in its topic, where it waits, runs or is retried
+	JobDone      JobStatus = "done"      // its handler has succeeded
+	JobDead      JobStatus = "dead"      // it has become a dead letter
+	JobCanceled  JobStatus = "canceled"  // before or after its delivery
+)
+
+var jobStatuses = map[jobtable.Status]JobStatus{
+	jobtable.StatusScheduled: JobScheduled,
+	jobtable.StatusQueued:    JobQueued,
+	jobtable.StatusDone:      JobDone,
+	jobtable.StatusDead:      JobDead,
+	jobtable.StatusCanceled:  JobCanceled,
+}
+
+var (
+	errNotUnique       = fmt.Errorf("%w: only a topic with UniqueUntilHandled knows how far its jobs have come", samsa.ErrUnsupported)
+	errUniqueInProcess = errors.New("UniqueUntilHandled cannot name a process; name a handler, or keep the progress in the process's state")
+)
+
+// A uniqueness is the comparable form of Topic.UniqueFor.
+type uniqueness struct {
+	declared bool
+	group    string
+}
+
+// UniqueUntilHandled returns a copy of t in which a job's [ID] is in use from its Send until the group has finished
+// the job, or made it a dead letter, however long that takes. The ID is then free, and [Topic.Status] knows the outcome
+// for [Topic.IDWindow]. A job may send its successor under its own ID.
+//
+// Canceling the job ends it too. A dead letter that is sent back, or a job that is handled again after a reset, does
+// not take the ID again, and changes no outcome. [Replace] starts a second job beside a delivered one, and takes its ID.
+//
+// The group's handlers report each end in a transaction, for which they need the grant [samsa.MaySchedule]. Nothing is
+// reported if they lack this declaration, or if a reset or retention skips the job. Its ID is then forgotten within
+// IDWindow. The group must be that of [Handle] or [HandleState], and cannot be a [Process].
+func (t Topic[T]) UniqueUntilHandled(group string) Topic[T] {
+	t.UniqueFor = &group
+	return t
+}
+
+func (t Topic[T]) uniqueness() uniqueness {
+	if t.UniqueFor == nil {
+		return uniqueness{}
+	}
+	return uniqueness{declared: true, group: *t.UniqueFor}
+}
+
+// Status returns the status of the latest job with an ID. It reflects every Send that has returned. If there is no
+// such job, or it has ended more than [Topic.IDWindow] ago or without a report, the error matches [ErrUnknownJob].
+//
+// Any App may call it, with the grant [samsa.MaySchedule]. It costs as much as the Send of a job, whatever the backlog. If the
+// topic lacks [Topic.UniqueUntilHandled], or an App of release 0.9.0 delivers its jobs, the error matches
+// [samsa.ErrUnsupported]. In a handler, it does not see the jobs of the running call.
+func (t Topic[T]) Status(ctx context.Context, a *App, id string) (JobStatus, error) {
+	status, err := t.queryJob(ctx, a, id, (*scheduler.Service).Status)
+	return status, wrapJobError("get the status of", t.Codec.Name, id, err)
+}
+
+// Wait is like [Topic.Status], but waits until the job is done, dead or canceled, or ctx ends. It outlasts outages. A
+// Send after Wait has returned is accepted, unless another one comes first. Waiting calls share one request.
+func (t Topic[T]) Wait(ctx context.Context, a *App, id string) (JobStatus, error) {
+	status, err := t.queryJob(ctx, a, id, (*scheduler.Service).Wait)
+	return status, wrapJobError("wait for", t.Codec.Name, id, err)
+}
+
+type jobQuery func(s *scheduler.Service, ctx context.Context, topic, id string) (jobtable.Status, error)
+
+func (t Topic[T]) queryJob(ctx context.Context, a *App, id string, query jobQuery) (JobStatus, error) {
+	if t.UniqueFor == nil {
+		return "", errNotUnique
+	}
+	a.need(samsa.Grant{May: samsa.MaySchedule, Name: t.Codec.Name})
+	s, err := a.scheduler(ctx)
+	if err != nil {
+		return "", err
+	}
+	status, err := query(s, ctx, t.Codec.Name, id)
+	return jobStatuses[status], err
+}
+
+func (u uniqueness) validate() error {
+	if !u.declared {
+		return nil
+	}
+	if err := validateGroupName(u.group); err != nil {
+		return fmt.Errorf("the group of UniqueUntilHandled: %w", err)
+	}
+	return nil
+}
+
+// registerHandler is registerGroup for the handler of a topic. If that names the group, it reports the ends of its jobs.
+func (a *App) registerHandler(d declaration, cfg handle.Config, run func(context.Context) error) {
+	if !d.unique.declared || d.unique.group != cfg.Group && d.unique.group != cfg.FormerGroup {
+		a.registerGroup(cfg.Group, run)
+		return
+	}
+	a.need(samsa.Grant{May: samsa.MaySchedule, Name: d.name})
+	a.registerGroup(cfg.Group, func(ctx context.Context) error { return run(scheduler.WithReporter(ctx, d.name)) })
+}
