@@ -24,6 +24,14 @@ var workQueues = []program{
 		conditions: []condition{trickle},
 	},
 	{
+		main: deployBesideOneLongJob, since: unreleased, inputs: orders, checks: checks(eachOnce, committed),
+		conditions: []condition{trickle},
+	},
+	{
+		main: payOneAtATimePerAccount, since: unreleased, checks: checks(eachOnce),
+		conditions: []condition{{records: 200, partitions: 6, batch: 1, valueBytes: 100}},
+	},
+	{
 		main: queueUploadsUntilTheDiskIsFull, diskLimit: 16 << 20, checks: checks(noneLost),
 		conditions: []condition{{records: 200, partitions: 1, batch: 1, valueBytes: 100_000}},
 	},
@@ -99,6 +107,71 @@ func addAnInstanceBesideLongJobs(r *run) error {
 		stalled = errors.New("the partitions that stay have waited for the long jobs")
 	}
 	return errors.Join(stalled, instances.Wait())
+}
+
+// The first job of one partition takes 25 s, and its instance is asked to stop after 5 s.
+func deployBesideOneLongJob(r *run) error {
+	var finished atomic.Int64
+	register := func(app *service.App) {
+		service.Handle(app, group, orderTopic, func(ctx context.Context, _ string) error {
+			if order, _ := handle.Current(ctx); order.Partition == 0 && order.Offset == 0 && !sleep(ctx, 25*time.Second) {
+				return ctx.Err()
+			}
+			finished.Add(1)
+			r.finishCurrent(ctx)
+			return nil
+		}, service.LongJobs(30*time.Second))
+	}
+	old, err := service.Open(r.ctx, service.Config{Client: r.client, Logger: quiet, ShutdownTimeout: time.Minute})
+	if err != nil {
+		return err
+	}
+	register(old)
+	untilDeploy, cancel := context.WithTimeout(r.ctx, 5*time.Second)
+	defer cancel()
+	var instances errgroup.Group
+	instances.Go(func() error { return old.Run(untilDeploy) })
+	time.Sleep(4 * time.Second)
+	instances.Go(func() error { return r.serve(r.untilDone, register) })
+	time.Sleep(6 * time.Second)
+	before := finished.Load()
+	time.Sleep(10 * time.Second)
+	var stalled error
+	if finished.Load()-before < int64(r.records)/5 { // a third of all arrive in that time, and half of those in moving partitions
+		stalled = errors.New("other partitions have waited for the long job")
+	}
+	return errors.Join(stalled, instances.Wait())
+}
+
+// Each account's next payment follows the end of the previous one, under the same ID.
+func payOneAtATimePerAccount(r *run) error {
+	const accounts = 10
+	payments := service.JSON[int]("payments", nil).With(samsa.TopicConfig{Partitions: r.partitions}).UniqueUntilHandled(group)
+	register := func(app *service.App) {
+		service.Handle(app, group, payments, func(_ context.Context, id int) error {
+			r.work()
+			r.finishID(id)
+			return nil
+		})
+	}
+	return r.serveWhile(register, func(app *service.App) error {
+		var payers errgroup.Group
+		for account := range accounts {
+			payers.Go(func() error {
+				for id := account; id < r.records; id += accounts {
+					r.arrive(id, time.Now())
+					if err := payments.Send(r.ctx, app, id, service.ID(fmt.Sprint(account)), service.RejectRepeat()); err != nil {
+						return err
+					}
+					if status, err := payments.Wait(r.ctx, app, fmt.Sprint(account)); status != service.JobDone {
+						return errors.Join(fmt.Errorf("payment %d has the status %q", id, status), err)
+					}
+				}
+				return nil
+			})
+		}
+		return payers.Wait()
+	})
 }
 
 type upload struct {

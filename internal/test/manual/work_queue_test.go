@@ -13,6 +13,7 @@ const workQueueTest = `package page
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -68,6 +69,7 @@ func send(t *testing.T, app *service.App, topic service.Topic[Job], tenant strin
 func TestWorkQueue(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *samsatest.Cluster){
 		"kept": testKept, "long": testLong, "priorities": testPriorities, "tenants": testTenants, "merging": testMerging,
+		"unique": testUnique, "last attempt": testLastAttempt, "depth": testDepth,
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { test(t, samsatest.SetupConfig(t, samsatest.Config{Brokers: 1})) })
@@ -102,6 +104,52 @@ func testLong(t *testing.T, c *samsatest.Cluster) {
 	require.EqualValues(t, 12, started.Load())
 }
 
+func testUnique(t *testing.T, c *samsatest.Cluster) {
+	app := start(t, c, func(app *service.App) {
+		addConverter(app, func(_ context.Context, _ Job, pages *int) error {
+			time.Sleep(30 * time.Second)
+			*pages++
+			return nil
+		})
+	})
+	go convertAndWait(t.Context(), app, Job{File: "report"})
+	time.Sleep(10 * time.Second)
+	for want := 1; want <= 2; want++ {
+		status, err := convertAndWait(t.Context(), app, Job{File: "report"})
+		require.NoError(t, err)
+		require.Equal(t, service.JobDone, status)
+		pages, _, err := pageCounts.Get(t.Context(), app, "report")
+		require.NoError(t, err)
+		require.Equal(t, want, pages)
+	}
+}
+
+func testLastAttempt(t *testing.T, c *samsatest.Cluster) {
+	send(t, start(t, c, func(app *service.App) { app.Sends(prints) }), prints, "late", 1)
+	time.Sleep(time.Hour)
+	var calls, failures atomic.Int64
+	app := start(t, c, func(app *service.App) {
+		addPrinter(app, func(context.Context, Job) error {
+			calls.Add(1)
+			return errors.New("out of paper")
+		}, func(Job, error) { failures.Add(1) })
+	})
+	send(t, app, prints, "ann", 1)
+	time.Sleep(time.Minute)
+	require.EqualValues(t, 5, calls.Load())
+	require.EqualValues(t, 2, failures.Load())
+}
+
+func testDepth(t *testing.T, c *samsatest.Cluster) {
+	work, _, _ := counting(20*time.Minute, "ann")
+	app := start(t, c, func(app *service.App) { addEncoder(app, work) })
+	send(t, app, videos, "ann", 3000)
+	time.Sleep(time.Minute)
+	n, err := depth(t.Context(), app, "encode")
+	require.NoError(t, err)
+	require.Equal(t, 3000, n)
+}
+
 func testPriorities(t *testing.T, c *samsatest.Cluster) {
 	work, _, finished := counting(time.Second, "urgent")
 	app := start(t, c, func(app *service.App) { addMail(app, work) })
@@ -132,6 +180,7 @@ func testMerging(t *testing.T, c *samsatest.Cluster) {
 			return nil
 		})
 	})
+	time.Sleep(time.Second / 2) // a change at the very instant of a due time may or may not replace that job
 	var lastChange time.Time
 	for range 60 {
 		lastChange = time.Now()
