@@ -82,6 +82,17 @@ func TestIncrementalMemberGainsPartitionsAndKeepsReturnedOnes(t *testing.T) {
 	require.Equal(t, formatCode(partition.StaleMember)+", "+formatCode(partition.OK), s.commit("x", 2, "a2 a3"))
 }
 
+func TestPartitionThatIsReturnedDuringItsReleaseGetsALaterEpoch(t *testing.T) {
+	for _, epoch := range []MemberEpoch{2, 3} { // the response that returns it may be lost
+		s := newIncrementalDriver(t, "")
+		s.leave("y")
+		require.Equal(t, "ok e3 v3 a0 a1 a2 a3", s.report(2, 2, "a0 a1 a2 a3"))
+		require.Equal(t, "ok e3 v4 a0 a1 a3", s.report(epoch, 0, "a0 a1 a3"))
+		require.Equal(t, "ok e4 v5 a0 a1 a2 a3", s.report(3, 4, "a0 a1 a3"))
+		require.Equal(t, formatCode(partition.StaleMember)+", "+formatCode(partition.OK), s.commit("x", epoch, "a2 a3"))
+	}
+}
+
 func TestIncrementalMemberGainsPartitionsWhileItIsRevoking(t *testing.T) {
 	s := newIncrementalDriver(t, "")
 	s.topics[0].Partitions = 6
@@ -133,7 +144,7 @@ func TestIncrementalSession(t *testing.T) {
 		"but not to any other":      {[]SessionInput{revocation, Stop{}}, ""},
 		"offers a returned one":     {[]SessionInput{confirmed(revocation), returned}, "returned a1; send #4 e3 v3 a0 a1 a2"},
 		"resumes it silently":       {[]SessionInput{confirmed(revocation), returned, Resumed{ids("a1")}}, ""},
-		"or takes it anew":          {[]SessionInput{confirmed(revocation), returned, Revoked{ids("a1")}}, "assigned a1; send #5 e3 v3 a0 a1 a2"},
+		"or reports its release":    {[]SessionInput{confirmed(revocation), returned, Revoked{ids("a1")}}, "send #5 e3 v0 a0 a2"},
 		"revokes a resumed one too": {[]SessionInput{confirmed(revocation), returned, Resumed{ids("a1")}, confirmed(assignmentResponse(4, 4, 4, "a0", true))}, "revoke a1; send #5 e4 v4 a0 a1 a2"},
 		"revokes a late one again":  {[]SessionInput{confirmed(revocation), returned, confirmed(assignmentResponse(4, 4, 4, "a0", true)), Resumed{ids("a1")}}, "revoke a1"},
 	} {

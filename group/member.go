@@ -255,6 +255,9 @@ func (c *Coordinator) handleRegularHeartbeat(token uint64, m *member, r *Heartbe
 	m.heartbeatSequence = r.Sequence
 	m.sessionDeadline = c.now.Add(c.sessionTimeout(m))
 	m.countHeartbeatAgainstInstanceIDClaims()
+	if m.incremental && r.Owned != nil && r.Version != m.currentAssignment.Version {
+		c.dropReleasedPartitions(m, r.Owned)
+	}
 	p := &delayedHeartbeat{
 		requestToken: token, assignmentVersion: r.Version, assignmentAcknowledged: r.Version == m.currentAssignment.Version, wroteMemberRecord: wrote,
 		deadline: c.now.Add(c.heartbeatInterval(m)),

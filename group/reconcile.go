@@ -77,6 +77,25 @@ func (c *Coordinator) advanceIncrementally(m *member) (freed bool) {
 	return c.writeMemberAssignment(m, next)
 }
 
+// dropReleasedPartitions handles partitions that were returned to an incremental member after it had begun to release
+// them. It gets those again with a later epoch. Only partitions of earlier epochs count, because it may not have
+// learned of the others yet.
+func (c *Coordinator) dropReleasedPartitions(m *member, owned []partition.ID) {
+	current := &m.currentAssignment
+	isOwned := partitionSearch(sortedPartitionSet(owned))
+	isReleased := func(g AssignedPartition) bool { return g.Epoch < current.Epoch && !isOwned(g.ID) }
+	if !slices.ContainsFunc(current.Assigned, isReleased) {
+		return
+	}
+	next := *current
+	next.Assigned = slices.DeleteFunc(slices.Clone(current.Assigned), isReleased)
+	if next.State == Stable {
+		next.State = Unreleased
+	}
+	c.writeMemberAssignment(m, next)
+	c.needsRebalance = true
+}
+
 // writeMemberAssignment writes the member's next state if that differs from the current one, and
 // reports whether it has freed any partitions.
 func (c *Coordinator) writeMemberAssignment(m *member, next CurrentRecord) (freed bool) {

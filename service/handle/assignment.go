@@ -43,7 +43,6 @@ type assignment struct {
 func (a *assignment) onAssigned(tps []samsa.TopicPartition) {
 	a.mu.Lock()
 	a.renameChecked = a.renameChecked && len(a.partitions) > 0
-	a.outbox.awaitAbandonedTransaction(tps)
 	a.mu.Unlock()
 	positions, err := a.consumer.Committed(a.readCtx, tps...)
 	if err == nil {

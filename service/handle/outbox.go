@@ -1,7 +1,6 @@
 package handle
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -44,11 +43,10 @@ type outbox struct {
 	beginReload   func(samsa.TopicPartition)
 
 	uncommittedOutput
-	denial    denialPause
-	abandoned *transaction                  // was discarded at a handover, and may yet commit; or nil
-	closed    bool                          // no further transaction will run
-	marked    map[samsa.TopicPartition]bool // with state, the partitions that have been in a transaction
-	sentTo    outputTopics
+	denial denialPause
+	closed bool                          // no further transaction will run
+	marked map[samsa.TopicPartition]bool // with state, the partitions that have been in a transaction
+	sentTo outputTopics
 }
 
 // uncommittedOutput is the content of an outbox.
@@ -177,18 +175,7 @@ func (o *outbox) awaitOutput(timeout time.Duration, states ...*partitionState) (
 func (o *outbox) commitOrDiscard(timeout time.Duration, leaving []*partitionState) {
 	if !o.awaitOutput(timeout, leaving...) {
 		o.cfg.Logger.Warn("last commit of output failed; its records may be handled again", "group", o.cfg.Group, "error", o.lastErr)
-		o.abandoned = cmp.Or(o.current, o.abandoned)
 		o.discard(nil)
-	}
-}
-
-// awaitAbandonedTransaction waits for a transaction that may yet commit a position in one of the partitions. The
-// group may have returned that partition before it learned of the release, and then fences nothing.
-func (o *outbox) awaitAbandonedTransaction(tps []samsa.TopicPartition) {
-	isAssigned := func(s *partitionState) bool { return slices.Contains(tps, s.tp) }
-	done := func() bool { return o.abandoned == nil || !slices.ContainsFunc(o.abandoned.partitions, isAssigned) }
-	for !done() {
-		o.mu.await(maxTransactionTimeout, done)
 	}
 }
 

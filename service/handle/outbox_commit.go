@@ -59,7 +59,6 @@ func (c *outputCommitter) run(ctx context.Context) {
 		case <-c.trigger:
 			for t := c.begin(ctx); t != nil; t = c.begin(ctx) {
 				c.commit(ctx, t)
-				c.outbox.endTransaction()
 				c.fetchReloads(ctx)
 				c.outbox.pauseForHotKeys(ctx, t)
 			}

@@ -149,13 +149,3 @@ func (o *outbox) completeTransaction(t *transaction, diskLimitBytes int) {
 	o.dispatcher.dispatch(now)
 	o.mu.notify()
 }
-
-// endTransaction follows the last attempt of each transaction, whatever its outcome.
-func (o *outbox) endTransaction() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.abandoned != nil {
-		o.abandoned = nil
-		o.mu.notify()
-	}
-}
