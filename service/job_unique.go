@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
@@ -75,8 +77,9 @@ func (t Topic[T]) Status(ctx context.Context, a *App, id string) (JobStatus, err
 	return status, wrapJobError("get the status of", t.Codec.Name, id, err)
 }
 
-// Wait is like [Topic.Status], but waits until the job is done, dead or canceled, or ctx ends. It outlasts outages. A
-// Send after Wait has returned is accepted, unless another one comes first. Waiting calls share one request.
+// Wait is like [Topic.Status], but waits until the job is done, dead or canceled, or ctx ends. It outlasts outages. If
+// [Replace] takes the ID meanwhile, Wait follows the new job. A Send after Wait has returned is accepted, unless another
+// one comes first. Waiting calls share one request.
 func (t Topic[T]) Wait(ctx context.Context, a *App, id string) (JobStatus, error) {
 	status, err := t.queryJob(ctx, a, id, (*scheduler.Service).Wait)
 	return status, wrapJobError("wait for", t.Codec.Name, id, err)
@@ -87,6 +90,9 @@ type jobQuery func(s *scheduler.Service, ctx context.Context, topic, id string) 
 func (t Topic[T]) queryJob(ctx context.Context, a *App, id string, query jobQuery) (JobStatus, error) {
 	if t.UniqueFor == nil {
 		return "", errNotUnique
+	}
+	if _, err := a.declare(t.declaration()); err != nil {
+		return "", err
 	}
 	a.need(samsa.Grant{May: samsa.MaySchedule, Name: t.Codec.Name})
 	s, err := a.scheduler(ctx)
@@ -109,10 +115,31 @@ func (u uniqueness) validate() error {
 
 // registerHandler is registerGroup for the handler of a topic. If that names the group, it reports the ends of its jobs.
 func (a *App) registerHandler(d declaration, cfg handle.Config, run func(context.Context) error) {
-	if !d.unique.declared || d.unique.group != cfg.Group && d.unique.group != cfg.FormerGroup {
-		a.registerGroup(cfg.Group, run)
+	reports := d.unique.declared && (d.unique.group == cfg.Group || d.unique.group == cfg.FormerGroup)
+	if reports {
+		a.need(samsa.Grant{May: samsa.MaySchedule, Name: d.name})
+	}
+	a.registerGroup(cfg.Group, func(ctx context.Context) error {
+		if d.unique.declared && d.unique.group != cfg.Group {
+			a.warnIfUniqueGroupIsMissing(ctx, d, cfg)
+		}
+		if reports {
+			ctx = scheduler.WithReporter(ctx, d.name)
+		}
+		return run(ctx)
+	})
+}
+
+// warnIfUniqueGroupIsMissing reports a name that is misspelled, or that a rename is about to remove.
+func (a *App) warnIfUniqueGroupIsMissing(ctx context.Context, d declaration, cfg handle.Config) {
+	if slices.Contains(a.groups, d.unique.group) { // the App is sealed
 		return
 	}
-	a.need(samsa.Grant{May: samsa.MaySchedule, Name: d.name})
-	a.registerGroup(cfg.Group, func(ctx context.Context) error { return run(scheduler.WithReporter(ctx, d.name)) })
+	ctx, cancel := context.WithTimeout(ctx, alterTimeout)
+	defer cancel()
+	_, err := unexported.Router(a.client).Groups().Describe(ctx, d.unique.group)
+	if errors.Is(err, samsa.ErrUnknownGroup) || d.unique.group == cfg.FormerGroup {
+		a.logger.Warn("UniqueUntilHandled names a group that does not exist, or is being renamed", "topic", d.name, "named", d.unique.group, "group", cfg.Group,
+			"remedy", "correct the name in all Apps, unless that group has yet to start")
+	}
 }

@@ -124,6 +124,12 @@ func (h Handlers) SharesSourceWith(group string, s Status) bool {
 	})
 }
 
+// Successor returns the name to which handlers without state have renamed a group within the last week, or "".
+func Successor(ctx context.Context, client *samsa.Client, group string) (string, error) {
+	move, err := recordedMove(ctx, client, group)
+	return move[topics.RenamedToHeader], err
+}
+
 // recordedMove returns the headers of the record that a move has left for a group, if there is one.
 func recordedMove(ctx context.Context, client *samsa.Client, group string) (map[string]string, error) {
 	rec, err := lastRecord(ctx, client, topics.DeadLetterTopic(group))

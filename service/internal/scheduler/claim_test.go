@@ -106,6 +106,12 @@ func (f *claimFixture) goWait(id string) (result func() string) {
 	}
 }
 
+// forgetRename deletes the record of the new name of "commit", which a handler with state does not leave.
+func (f *claimFixture) forgetRename() {
+	time.Sleep(time.Minute)
+	f.NoError(f.client.DeleteTopic(f.ctx, topics.DeadLetterTopic("commit")))
+}
+
 func TestIDIsInUseUntilItsJobHasEnded(t *testing.T) {
 	runClaims(t, func(f *claimFixture) {
 		f.requireStatus("ok", "")
@@ -119,7 +125,7 @@ func TestIDIsInUseUntilItsJobHasEnded(t *testing.T) {
 			f.requireStatus(id, service.JobQueued)
 			f.ErrorIs(f.trySend(id), service.ErrRepeatedJob)
 		}
-		f.Contains(f.logged(), "IDs stay in use for a group that has not started")
+		f.Contains(f.logged(), "IDs stay in use for a group that has no progress")
 
 		f.handle("commit", actions)
 		f.Equal("done", result())
@@ -239,6 +245,10 @@ func TestUnreportedEndFreesIDWithinItsWindow(t *testing.T) {
 		},
 		"a rename": func(f *claimFixture) {
 			f.handle("settle", plainActions, func(c *handle.Config) { c.FormerGroup = "commit" })
+		},
+		"a rename that the brokers have forgotten": func(f *claimFixture) {
+			f.handle("settle", plainActions, func(c *handle.Config) { c.FormerGroup = "commit" })
+			f.forgetRename()
 			f.NoError(plainActions.UniqueUntilHandled("settle").Send(f.ctx, f.open(), "new", service.ID("new")))
 		},
 	} {
@@ -272,6 +282,7 @@ func TestRenamedGroupEndsJobsOfItsFormerName(t *testing.T) {
 		f.handle("settle", plainActions.UniqueUntilHandled("settle"), func(c *handle.Config) { c.FormerGroup = "commit" })
 		time.Sleep(time.Minute)
 		f.requireStatus("ok", service.JobDone)
+		f.forgetRename()
 		_, err := f.client.Topic("actions").Partition(0).DeleteBefore(f.ctx, 4) // only the wait topic has the job now
 		f.NoError(err)
 		time.Sleep(3 * time.Hour)
@@ -279,6 +290,34 @@ func TestRenamedGroupEndsJobsOfItsFormerName(t *testing.T) {
 		_, err = jobs.Cancel(f.ctx, f.client, "settle", jobs.ByID("actions", "later"))
 		f.NoError(err)
 		f.requireStatus("later", service.JobCanceled)
+	})
+}
+
+func TestWaitFollowsAReplacement(t *testing.T) {
+	runClaims(t, func(f *claimFixture) {
+		f.handle("commit", actions)
+		f.NoError(f.trySend("later"))
+		result := f.goWait("later")
+		f.NoError(actions.Send(f.ctx, f.app, "dead", service.ID("later"), service.Replace()))
+		f.Equal("dead", result())
+	})
+}
+
+func TestHandlerWarnsIfTheTopicNamesAGroupThatDoesNotExist(t *testing.T) {
+	const warning = "UniqueUntilHandled names a group that does not exist"
+	runClaims(t, func(f *claimFixture) {
+		stop := f.handle("commit", actions)
+		f.handle("audit", actions)()
+		time.Sleep(time.Minute)
+		f.NotContains(f.logged(), warning)
+		stop()
+
+		f.handle("settle", actions, func(c *handle.Config) { c.FormerGroup = "commit" })
+		time.Sleep(time.Minute)
+		f.Equal(1, strings.Count(f.logged(), warning))
+		f.handle("comit", actions)
+		time.Sleep(time.Minute)
+		f.Equal(2, strings.Count(f.logged(), warning))
 	})
 }
 

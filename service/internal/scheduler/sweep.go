@@ -114,8 +114,8 @@ func (s *sweeper) sweep(ctx context.Context) (interval time.Duration, err error)
 			}
 		}
 		if search.groupIsMissing {
-			s.logger.Warn("IDs stay in use for a group that has not started", "group", group,
-				"remedy", "start its handlers, or correct the name in UniqueUntilHandled")
+			s.logger.Warn("IDs stay in use for a group that has no progress in their topic", "group", group,
+				"remedy", "start its handlers, or correct the name in UniqueUntilHandled; none if it has just been renamed")
 		}
 		for token, key := range jobs {
 			ends = append(ends, s.recordOfEnd(jobtable.End{Key: key, Token: token}))

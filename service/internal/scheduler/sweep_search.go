@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
+	"github.com/samsalog/samsa/service/internal/rename"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -22,9 +24,9 @@ type unfinishedSearch struct {
 	groupIsMissing bool
 }
 
-// removeUnfinished removes the jobs that the group has yet to finish. If the group has no progress, it may have been
-// renamed to successor. If that has none either, every job counts as unfinished while a copy of it exists.
-func (u *unfinishedSearch) removeUnfinished(ctx context.Context, group, successor string) error {
+// removeUnfinished removes the jobs that the group has yet to finish. If neither it nor a successor has progress,
+// every job counts as unfinished while a copy of it exists.
+func (u *unfinishedSearch) removeUnfinished(ctx context.Context, group, latestGroup string) error {
 	if len(u.jobs) == 0 {
 		return nil
 	}
@@ -36,7 +38,8 @@ func (u *unfinishedSearch) removeUnfinished(ctx context.Context, group, successo
 	}
 	commits, err := u.commitsOf(ctx, group)
 	if err == nil && len(commits) == 0 {
-		group = successor
+		successor, _ := rename.Successor(ctx, u.client, group) // without it, IDs only stay in use for longer
+		group = cmp.Or(successor, latestGroup)
 		commits, err = u.commitsOf(ctx, group)
 	}
 	if err != nil {
