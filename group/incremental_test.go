@@ -100,6 +100,18 @@ func TestIncrementalMemberGainsPartitionsWhileItIsRevoking(t *testing.T) {
 	require.Equal(t, "a2 a3", formatPartitionIDs(partitionIDs(s.coordinator.members["x"].currentAssignment.Pending)))
 }
 
+func TestPartitionOfRecreatedTopicWaitsForItsPredecessor(t *testing.T) {
+	s := newIncrementalDriver(t, "")
+	s.topics[0].ID = partition.UUID{3} // its partitions are formatted as c0 to c3
+	heartbeatOfY := func(epoch MemberEpoch, version Version, owned string) string {
+		return s.heartbeatRoundTrip(HeartbeatRequest{Member: "y", Epoch: epoch, Version: version, Owned: parsePartitionIDs(owned), Incremental: true})
+	}
+	require.Equal(t, "ok e3 v3", s.report(2, 2, "a0 a1 a2 a3"))
+	require.Equal(t, "ok e3 v2", heartbeatOfY(2, 1, ""))
+	require.Equal(t, "ok e3 v4 c0", s.report(3, 3, "a1 a2"))
+	require.Equal(t, "ok e3 v3 c3", heartbeatOfY(3, 2, ""))
+}
+
 func TestStoppingMemberLosesItsTargetButIsNotFenced(t *testing.T) {
 	for _, stopping := range []bool{false, true} {
 		s := newIncrementalDriver(t, "")

@@ -41,6 +41,8 @@ var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
 		Edits: overlay.Replace("group/reconcile.go", "AssignedPartition{ID: id, Epoch: next.Epoch}", "AssignedPartition{ID: id, Epoch: min(next.Epoch, 2)}")},
 	{Name: "a partition that is returned during its release keeps its epoch", Test: "DuringItsRelease",
 		Edits: overlay.Replace("group/member.go", "c.dropReleasedPartitions(m, r.Owned)", "")},
+	{Name: "a recreated partition starts beside its predecessor", Test: "ItsPredecessor",
+		Edits: overlay.Replace("group/reconcile.go", " || predecessors[id.Partition]", "")},
 	{Name: "a stopping member is fenced", Test: "IsNotFenced",
 		Edits: overlay.Replace("group/member.go", "m.incremental, m.stopping = r.Incremental, r.Stopping", "m.incremental, m.stopping = r.Incremental, false")},
 	{Name: "a partition that was taken away again is resumed", Test: "IncrementalSession",

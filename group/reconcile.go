@@ -124,8 +124,13 @@ func (c *Coordinator) writeMemberAssignment(m *member, next CurrentRecord) (free
 // revoking.
 func (c *Coordinator) assignUnownedPartitions(m *member, next *CurrentRecord) State {
 	state := Stable
+	var predecessors map[partition.PartitionID]bool // the search is costly, so it waits for a free partition
 	for _, id := range subtractPartitions(m.targetAssignment, partitionIDs(next.Assigned)) {
-		if owner, owned := c.memberIDByPartition[id]; owned && owner != m.record.Member {
+		owner, owned := c.memberIDByPartition[id]
+		if !owned && m.incremental && predecessors == nil {
+			predecessors = c.heldOfFormerTopics(m, next)
+		}
+		if owned && owner != m.record.Member || predecessors[id.Partition] {
 			state = Unreleased
 			continue
 		}
@@ -133,6 +138,28 @@ func (c *Coordinator) assignUnownedPartitions(m *member, next *CurrentRecord) St
 	}
 	slices.SortFunc(next.Assigned, compareAssignedPartitions)
 	return state
+}
+
+// heldOfFormerTopics returns the numbers of the partitions that members hold in topics which the group no longer
+// reads, once m has reached next. Such a topic may have been recreated. Handlers then have to finish the old
+// partition before the new one starts, because both have the same name, keys and state.
+func (c *Coordinator) heldOfFormerTopics(m *member, next *CurrentRecord) map[partition.PartitionID]bool {
+	isRead := make(map[partition.UUID]bool, len(c.topics))
+	for _, t := range c.topics {
+		isRead[t.ID] = true
+	}
+	numbers := make(map[partition.PartitionID]bool)
+	for id, owner := range c.memberIDByPartition {
+		if !isRead[id.Topic] && owner != m.record.Member {
+			numbers[id.Partition] = true
+		}
+	}
+	for _, g := range next.Pending {
+		if !isRead[g.ID.Topic] {
+			numbers[g.ID.Partition] = true
+		}
+	}
+	return numbers
 }
 
 func compareAssignedPartitions(a, b AssignedPartition) int { return offsets.CompareID(a.ID, b.ID) }

@@ -102,36 +102,3 @@ func (c *Consumer) BeginStop() {
 		c.stepGroupSession(group.Stop{})
 	}
 }
-
-// withoutNamesInUse postpones the partitions of a recreated topic while their predecessors are being drained,
-// because a reader knows a partition only by its name.
-func (c *Consumer) withoutNamesInUse(assigned []namedPartition) []namedPartition {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	draining := make(map[TopicPartition]*partitionState)
-	for _, p := range c.partitions {
-		if p.revoking {
-			draining[p.name] = p
-		}
-	}
-	return slices.DeleteFunc(assigned, func(next namedPartition) bool {
-		p := draining[next.name]
-		if p != nil {
-			p.successor = new(next.id)
-		}
-		return p != nil
-	})
-}
-
-// assignSuccessors queues the assignments that have waited for revoked partitions. The caller must hold mu.
-func (c *Consumer) assignSuccessors(revoked []*partitionState) {
-	var ids []partition.ID
-	for _, p := range revoked {
-		if p.successor != nil {
-			ids = append(ids, *p.successor)
-		}
-	}
-	if len(ids) > 0 {
-		c.enqueueRebalanceJob(func(generation int) { c.assignPartitions(generation, ids) })
-	}
-}

@@ -269,7 +269,6 @@ func (c *Consumer) revokePartitions(generation int, ids []partition.ID) {
 	c.mu.Lock()
 	if ok = ok && c.membership.generation == generation; ok {
 		c.removePartitions(parts)
-		c.assignSuccessors(parts)
 	}
 	c.mu.Unlock()
 	if ok {
@@ -359,7 +358,7 @@ func (c *Consumer) unblockDelivery() {
 func (c *Consumer) assignPartitions(generation int, ids []partition.ID) {
 	var parts []*partitionState
 	var partitions []TopicPartition
-	for _, f := range c.withoutNamesInUse(c.awaitTopicNames(generation, ids)) {
+	for _, f := range c.awaitTopicNames(generation, ids) {
 		c.mu.Lock()
 		if c.membership.generation == generation {
 			p := c.addPartition(f.name, f.id)

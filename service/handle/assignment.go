@@ -220,10 +220,20 @@ func (a *assignment) onLost(tps []samsa.TopicPartition) {
 	defer a.mu.Unlock()
 	for _, tp := range tps {
 		if s := a.partitions[tp]; s != nil {
+			a.logLostCalls(s)
 			a.dropPartition(s)
 		}
 	}
 	a.opener.divideJobBudget(slices.Collect(maps.Keys(a.partitions)))
+}
+
+// logLostCalls explains why a call of a lost partition starts again. The caller must hold the monitor.
+func (a *assignment) logLostCalls(s *partitionState) {
+	if it, running := s.window.LongestAttempt(time.Now()); it != nil && !isCanceled(s) {
+		a.cfg.Logger.Warn("partition lost during a call; its record will be handled again", "group", a.cfg.Group, "topic", it.Record.Topic,
+			"partition", it.Record.Partition, "offset", it.Record.Offset, "running", running,
+			"remedy", "to let calls outlast an outage of the brokers, raise Consumer.SessionTimeout")
+	}
 }
 
 // dropPartition discards a partition's state and cancels its handlers. It may be called again for the

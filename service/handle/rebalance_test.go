@@ -196,6 +196,7 @@ func TestLostSessionDuringGraceCancelsJobsBeforeTheyMove(t *testing.T) {
 		j.cluster.Isolate(1)
 		time.Sleep(2 * time.Minute)
 		j.requireCalls(map[string]int{"first canceled long": 6, "second running long": 6})
+		j.requireLogged(6, "partition lost during a call")
 		j.cluster.Heal()
 		time.Sleep(longJobTime)
 		j.probe()

@@ -125,3 +125,22 @@ func TestRunningJobCanBeCanceledWhileItsPartitionLeaves(t *testing.T) {
 		})
 	}
 }
+
+func TestStateKeepsUpdateOfLongJobWhoseTopicIsRecreated(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		cfg := handle.Config{Grace: longGrace, Consumer: samsa.ConsumerConfig{RebalanceTimeout: 2 * longGrace}}
+		add := func(ctx context.Context, minutes int, total *int) error {
+			time.Sleep(time.Duration(minutes) * time.Minute)
+			*total += minutes + 1
+			return ctx.Err()
+		}
+		f.produce(keyed("a", "5"))
+		startState(f, cfg, totalsState, add)
+		time.Sleep(time.Minute)
+		startState(f, cfg, totalsState, add)
+		f.recreateTopic("orders")
+		f.produce(keyed("a", "0"))
+		time.Sleep(10 * time.Minute)
+		f.requireState(map[string]int{"a": 7})
+	})
+}
