@@ -2,6 +2,7 @@ package outages
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -322,6 +323,15 @@ var calls = []call{
 	{"service.Topic.Reschedule", commit, on(usedApp, func(ctx context.Context, a *service.App) error {
 		return errorOf(orders.Reschedule(ctx, a, "later", time.Now()))
 	})},
+	{"service.Topic.Status", commit, on(usedApp, func(ctx context.Context, a *service.App) error {
+		return errorOf(orders.Status(ctx, a, "later"))
+	})},
+	{"service.Topic.Wait", commit, on(usedApp, func(ctx context.Context, a *service.App) error {
+		if _, err := orders.Wait(ctx, a, "unknown"); !errors.Is(err, service.ErrUnknownJob) {
+			return err
+		}
+		return nil
+	})},
 	{"service.State.Get", leader, on(usedApp, func(ctx context.Context, a *service.App) error {
 		_, _, err := counts.Get(ctx, a, "ann")
 		return err
@@ -376,6 +386,7 @@ var wrapsLastAttempt = []string{
 	"Client.BrokerStatus", "Consumer.Commit", "Consumer.CommitAt", "Consumer.Committed", "Transactor.Init",
 	"Producer.Send", "Producer.SendAll", "Producer.SendIf", "Producer.SendIfUnchanged", "Producer.SendTogether", "TypedTopic.Send",
 	"service.Topic.Send", "service.Topic.Cancel", "service.Topic.Reschedule", "jobs.Cancel", "jobs.RunNow", "handle.Drop", "handle.SendBack",
+	"service.Topic.Status", "service.Topic.Wait",
 }
 
 // exempt has the public calls with a context that the table lacks, with the reason.

@@ -168,7 +168,7 @@ func (s *site) uniqueName() string {
 type order struct{ Customer string }
 
 var (
-	orders = service.JSON("orders", func(o order) string { return o.Customer }).With(samsa.TopicConfig{Partitions: 1})
+	orders = service.JSON("orders", func(o order) string { return o.Customer }).With(samsa.TopicConfig{Partitions: 1}).UniqueUntilHandled("count")
 	counts = service.JSONState[int]("counts")
 	prices = samsa.JSON[int]("prices")
 )

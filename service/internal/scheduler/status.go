@@ -64,7 +64,7 @@ func (s *Service) query(ctx context.Context, topic, id string, f *follower) (job
 		return resp.status, nil
 	}
 	if err := w.reader.await(ctx, f.done); err != nil && ctx.Err() != nil {
-		return 0, err
+		return 0, s.router.Explain(ctx, err, cluster.OnTopics(c.commands, c.table))
 	} else if err != nil || f.end == jobtable.StatusUnknown { // the next query reports an error that persists
 		return resp.status, nil
 	}
