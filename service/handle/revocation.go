@@ -45,14 +45,13 @@ func (a *assignment) Drain(tps []consume.TopicPartition, incremental bool) (wait
 	}
 }
 
-// Resume implements [consume.Drainer]. A partition without a running call is about to be released, and needs no
-// shortcut.
+// Resume implements [consume.Drainer].
 func (a *assignment) Resume(tps []consume.TopicPartition) (resumed []consume.TopicPartition) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, tp := range tps {
 		s := a.partitions[samsa.TopicPartition(tp)]
-		if s == nil || s.ownership != draining || s.window.Running() == 0 || isCanceled(s) || a.dispatcher.isStopping() {
+		if s == nil || !s.isResumable() || a.dispatcher.isStopping() {
 			continue
 		}
 		a.setOwnership(s, owned)
@@ -63,6 +62,12 @@ func (a *assignment) Resume(tps []consume.TopicPartition) (resumed []consume.Top
 	}
 	a.mu.notify()
 	return resumed
+}
+
+// isResumable is true for a draining partition that has a running call, or a store that a forwarded record may be
+// using. Any other is about to be released, and the drain may have interrupted its takeover.
+func (s *partitionState) isResumable() bool {
+	return s.ownership == draining && !isCanceled(s) && (s.window.Running() > 0 || s.state.store != nil)
 }
 
 // run releases all partitions that are not resumed. It cancels the calls that outlast Config.Grace.

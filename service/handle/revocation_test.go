@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -143,4 +144,41 @@ func TestStateKeepsUpdateOfLongJobWhoseTopicIsRecreated(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		f.requireState(map[string]int{"a": 7})
 	})
+}
+
+// The job is in the forward topic, and needs the store of its home, which has no call of its own.
+func TestForwardedLongJobKeepsItsHome(t *testing.T) {
+	for _, returned := range []bool{false, true} {
+		withFixture(t, func(f *fixture) {
+			require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 2))
+			cfg := handle.Config{Grace: longGrace, Consumer: samsa.ConsumerConfig{RebalanceTimeout: 2 * longGrace}}
+			var calls atomic.Int32
+			add := func(ctx context.Context, _ int, total *int) error {
+				calls.Add(1)
+				time.Sleep(5 * time.Minute)
+				*total++
+				return ctx.Err()
+			}
+			startState(f, cfg, totalsState, add)
+			time.Sleep(5 * time.Second)
+			rec := keyed("a", "1")
+			for home, _ := samsa.Murmur2.Partition(rec.Key, 2); home != 1; home, _ = samsa.Murmur2.Partition(rec.Key, 2) {
+				rec.Key = append(rec.Key, 'a')
+			}
+			p, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+			require.NoError(f, err)
+			_, err = p.Send(f.Context(), rec) // to partition 0
+			require.NoError(f, err)
+			time.Sleep(time.Minute)
+
+			stop := startState(f, cfg, totalsState, add)
+			time.Sleep(time.Minute)
+			if returned {
+				stop()
+			}
+			time.Sleep(10 * time.Minute)
+			f.requireState(map[string]int{string(rec.Key): 1})
+			require.EqualValues(f, 1, calls.Load(), "returned: %v", returned)
+		})
+	}
 }

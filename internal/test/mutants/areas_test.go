@@ -157,6 +157,7 @@ var areas = []area{
 			"service/internal/scheduler/owner.go", "service/internal/scheduler/owner_round.go", "service/internal/scheduler/discard.go",
 			"service/internal/scheduler/send_order.go", "service/internal/scheduler/jobtable/checkpoint.go",
 			"service/internal/scheduler/jobtable/index.go", "service/internal/scheduler/jobtable/round.go",
+			"service/internal/scheduler/jobtable/claim.go", "service/internal/scheduler/sweep_search.go",
 		},
 		tests: []string{
 			"service/internal/scheduler/jobtable", "service/internal/scheduler",
