@@ -101,7 +101,7 @@ var reverts = []overlay.Bug{
 		overlay.Replace("broker.go", "b.client.backups.Finish(ctx)", "error(nil)"),
 		overlay.Replace("client.go", "c.backups.Wait() // for last points", ""))},
 	{Name: "the ID of a delivered job is forgotten", Rules: "jobs",
-		Edits: overlay.Replace("service/internal/scheduler/jobtable/round.go", "(state == Pending || state == Delivered)", "state == Pending")},
+		Edits: overlay.Replace("service/internal/scheduler/jobtable/round.go", "c.Op == Send && it.status == StatusUnknown", "false")},
 	{Name: "a new owner starts without the state", Rules: "state",
 		Edits: overlay.Replace("service/internal/keystate/read.go", "counted.LiveKeys", "0*counted.LiveKeys")},
 	{Name: "the key index ignores checksums", Rules: "state", Seed: 3,
