@@ -5,17 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/jobs"
@@ -272,6 +276,67 @@ func TestUnreportedEndFreesIDWithinItsWindow(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestIDStaysInUseIfTheCommitCannotBeTrusted(t *testing.T) {
+	for name, spoil := range map[string]func(*claimFixture){
+		"it is beyond the end": func(f *claimFixture) {
+			f.NoError(f.client.Group("commit").Commit(f.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "actions"}, Offset: 3, Epoch: -1}))
+		},
+		"its wait topic is gone": func(f *claimFixture) { f.NoError(f.client.DeleteTopic(f.ctx, topics.WaitTopic("commit", "actions"))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runClaims(t, func(f *claimFixture) {
+				f.NoError(f.trySend("later"))
+				stop := f.handle("commit", actions)
+				time.Sleep(time.Minute)
+				stop()
+				spoil(f)
+				time.Sleep(time.Hour)
+				f.requireStatus("later", service.JobQueued)
+			})
+		})
+	}
+}
+
+// The group's commit is behind a record that an unclean election loses, and the job takes its offset.
+func TestIDStaysInUseBehindACommitFromBeforeALoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 5})
+		f := &claimFixture{fixture: &fixture{Assertions: require.New(t), t: t, ctx: t.Context(), cluster: c, client: c.Client()}}
+		f.app = f.open()
+		fragile := actions.With(samsa.TopicConfig{Partitions: 1, Replicas: 2, MinISR: 1})
+		fragile.IDWindow = time.Minute
+		f.NoError(fragile.Send(f.ctx, f.app, "first"))
+		info, err := f.client.Topic("actions").Partition(0).Info(f.ctx)
+		f.NoError(err)
+		follower := info.Replicas[1-slices.Index(info.Replicas, info.Leader)]
+		f.NoError(c.Kill(follower))
+		time.Sleep(20 * time.Second)
+		f.NoError(fragile.Send(f.ctx, f.app, "lost"))
+		commit := func() {
+			info, err = f.client.Topic("actions").Partition(0).Info(f.ctx)
+			f.NoError(err)
+			f.NoError(f.client.Group("commit").Commit(f.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "actions"}, Offset: info.End, Epoch: info.Epoch}))
+		}
+		commit()
+		f.NoError(c.Kill(info.Leader))
+		f.NoError(c.Restart(f.ctx, follower))
+		time.Sleep(20 * time.Second)
+		_, err = f.client.ElectUnclean(f.ctx, "actions", 0, follower)
+		f.NoError(err)
+		f.NoError(c.Restart(f.ctx, info.Leader))
+
+		f.NoError(fragile.Send(f.ctx, f.app, "job", service.ID("job")))
+		time.Sleep(time.Minute)
+		status, err := fragile.Status(f.ctx, f.app, "job")
+		f.NoError(err)
+		f.Equal(service.JobQueued, status)
+		commit()
+		time.Sleep(time.Minute)
+		_, err = fragile.Status(f.ctx, f.app, "job")
+		f.ErrorIs(err, service.ErrUnknownJob)
+	})
 }
 
 func TestRenamedGroupEndsJobsOfItsFormerName(t *testing.T) {

@@ -43,7 +43,7 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModelKeepsEachID", Seed
 	{Name: "the sweep overlooks unread records", Test: "InUseUntilItsJobHasEnded",
 		Edits: replace("sweep_search.go", "u.remove(rec.Headers)", "")},
 	{Name: "the sweep counts finished records", Test: "UnreportedEnd",
-		Edits: replace("sweep_search.go", "min(max(start, commit.ResumeOffset()), end), end) {\n\t\tif err != nil || len(u.jobs) == 0 {\n\t\t\treturn err\n\t\t}\n\t\tif commit.Unfinished(rec.Offset)",
+		Edits: replace("sweep_search.go", "max(start, commit.ResumeOffset()), end) {\n\t\tif err != nil || len(u.jobs) == 0 {\n\t\t\treturn err\n\t\t}\n\t\tif commit.Unfinished(rec.Offset)",
 			"start, end) {\n\t\tif err != nil {\n\t\t\treturn err\n\t\t}\n\t\tif true")},
 	{Name: "the sweep ignores a rename", Test: "UnreportedEnd",
 		Edits: replace("sweep_search.go", "cmp.Or(successor, latestGroup)", "cmp.Or(successor[:0], latestGroup)")},

@@ -7,12 +7,15 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
 	"github.com/samsalog/samsa/service/internal/rename"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
+
+var noCommit = window.ParseCommit(samsa.Position{Offset: -1})
 
 // An unfinishedSearch looks for delivered jobs among the unfinished records of a group.
 type unfinishedSearch struct {
@@ -55,7 +58,7 @@ func (u *unfinishedSearch) removeUnfinished(ctx context.Context, group, latestGr
 	for p := range samsa.PartitionID(len(topic.Partitions)) {
 		commit, ok := commits[p]
 		if !ok {
-			commit = window.ParseCommit(samsa.Position{Offset: -1})
+			commit = noCommit
 		}
 		if err := u.searchPartition(ctx, p, commit, waitTopics); err != nil {
 			return err
@@ -102,7 +105,10 @@ func (u *unfinishedSearch) searchPartition(ctx context.Context, p samsa.Partitio
 	if err != nil {
 		return err
 	}
-	for rec, err := range u.router.Range(ctx, u.topic, p, min(max(start, commit.ResumeOffset()), end), end) {
+	if commit.Offset > end || commit.Epoch != log.NoEpoch && commit.Epoch < u.router.LossyEpoch(id) {
+		commit = noCommit // other records may have taken the offsets that it has passed
+	}
+	for rec, err := range u.router.Range(ctx, u.topic, p, max(start, commit.ResumeOffset()), end) {
 		if err != nil || len(u.jobs) == 0 {
 			return err
 		}

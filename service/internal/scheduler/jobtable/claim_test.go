@@ -2,6 +2,7 @@ package jobtable
 
 import (
 	"math"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -72,10 +73,24 @@ func TestCheckpointListsAnEndThatANewJobFollowsAtOnce(t *testing.T) {
 	require.Equal(t, []KeyStatus{{KeyOf("a"), StatusDead}, {KeyOf("a"), StatusQueued}}, checkpoint.Statuses)
 }
 
+func TestOutcomeIsStoredUntilTheEndOfItsWindow(t *testing.T) {
+	for idWindow, want := range map[int64]int64{window: 7 + window, MaxTime: MaxTime} {
+		f, job := &fakeTable{t: t, maxIDs: 1}, claimed(1)
+		job.Window = idWindow
+		f.round(1, job)
+		f.round(7, ended(1, StatusDone))
+		require.Equal(t, want, f.log[len(f.log)-1].Entry.At)
+	}
+}
+
 func TestMalformedClaimsAndEndsAreRejected(t *testing.T) {
 	for _, value := range []string{"", "1f", "1f ", "x mail", "10000000000000000 mail"} {
 		_, ok := ClaimOf([]log.Header{{Key: ClaimHeader, Value: []byte(value)}})
 		require.False(t, ok, value)
+	}
+	for length, valid := range map[int]bool{maxNameBytes: true, maxNameBytes + 1: false} {
+		_, ok := ClaimOf([]log.Header{Claim{1, strings.Repeat("g", length)}.Header()})
+		require.Equal(t, valid, ok, length)
 	}
 	_, err := DecodeCommand(ended(1, StatusQueued).Encode())
 	require.ErrorContains(t, err, "cannot end")
