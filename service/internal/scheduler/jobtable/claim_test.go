@@ -94,4 +94,6 @@ func TestMalformedClaimsAndEndsAreRejected(t *testing.T) {
 	}
 	_, err := DecodeCommand(ended(1, StatusQueued).Encode())
 	require.ErrorContains(t, err, "cannot end")
+	_, err = DecodeEntry(Entry{State: Pending, Status: StatusQueued}.Encode())
+	require.ErrorContains(t, err, "cannot have a claim")
 }

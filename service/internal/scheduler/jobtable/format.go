@@ -239,6 +239,8 @@ func DecodeEntry(b []byte) (Entry, error) {
 		return e, err
 	case e.State < Pending || e.State > Canceled:
 		return e, fmt.Errorf("unknown state %d", e.State)
+	case e.Claim != Claim{} && e.Status == StatusUnknown, e.Status != StatusUnknown && e.State != Delivered:
+		return e, fmt.Errorf("state %d cannot have a claim with status %d", e.State, e.Status)
 	case !isTime(e.At) || !isTime(e.Window) || e.Failures < 0:
 		return e, errTimeRange
 	}
