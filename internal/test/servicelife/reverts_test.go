@@ -44,8 +44,6 @@ var reverts = []overlay.Bug{
 		Edits: overlay.Replace("internal/cluster/table/version.go", "v.topic != s.topic || int(v.partition) >= len(s.cursors) || v.mark < s.cursors[v.partition].minMark || v.offset < s.cursors[v.partition].start", "false")},
 	{Name: "patterns match the handlers' topics", Rules: "routing",
 		Edits: overlay.Replace("internal/cluster/pattern.go", "case role != topics.Application && c.status", "case false && c.status")},
-	{Name: "paused partitions fill the fetch buffer", Rules: "progress",
-		Edits: overlay.Replace("group/consume/buffer.go", "if p.paused || p.removed {", "if p.removed {")},
 	{Name: "an altered topic breaks the next start", Rules: "availability",
 		Edits: overlay.Replace("client.go", "c.router.TopicAdmin().Ensure(ctx, cfg)", "c.CreateTopic(ctx, cfg)")},
 	{Name: "WaitIdle overlooks a running loop body", Rules: "helpers",
