@@ -107,8 +107,10 @@ func (o *owner) runRounds(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			sweeper.setFirstCheck(o.index.FirstCheck())
-			if o.trim(ctx); caughtUp {
+			checkAt, _ := o.index.FirstCheck()
+			sweeper.setFirstCheck(checkAt)
+			o.trim(ctx)
+			if caughtUp {
 				o.activity.sleep(ctx, o.deadlines)
 			}
 		}

@@ -99,7 +99,8 @@ func (all *followers) add(w *waiter) {
 }
 
 func (all *followers) remove(w *waiter) {
-	if delete(all.byKey[w.key], w.follower); len(all.byKey[w.key]) == 0 {
+	delete(all.byKey[w.key], w.follower)
+	if len(all.byKey[w.key]) == 0 {
 		delete(all.byKey, w.key)
 	}
 }

@@ -39,8 +39,8 @@ type sweeper struct {
 	wakeup     chan struct{} // capacity 1
 }
 
-// setFirstCheck takes the result of [jobtable.Index.FirstCheck].
-func (s *sweeper) setFirstCheck(at int64, _ bool) {
+// setFirstCheck sets the time at which the oldest queued job is due for a check, or 0 if no job is queued.
+func (s *sweeper) setFirstCheck(at int64) {
 	if s.firstCheck.Swap(at) == 0 && at != 0 {
 		chans.Notify(s.wakeup)
 	}
