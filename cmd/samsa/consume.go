@@ -61,13 +61,17 @@ func consumeRecords(f *flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
+		if r.until != "" && !r.follow {
+			flush := c.BufferOutput()
+			defer func() { err = cmp.Or(err, flush()) }()
+		}
 		read := 0
 		for rec, err := range records {
 			if err != nil {
 				return err
 			}
 			read++
-			c.ShowProgress("records read: %d, up to %s", read, rec.Time.Local().Format(time.DateTime))
+			c.ShowProgress("records read: %d, up to %s", read, localTime(rec.Time))
 			if more, err := p.print(c, toJSONRecord(rec)); !more || err != nil {
 				return err
 			}
@@ -75,6 +79,11 @@ func consumeRecords(f *flagSet) func(*invocation) error {
 		return nil
 	}
 }
+
+// A localTime is formatted only if it is printed.
+type localTime time.Time
+
+func (t localTime) String() string { return time.Time(t).Local().Format(time.DateTime) }
 
 // records returns an iterator over the selected records.
 func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error], error) {

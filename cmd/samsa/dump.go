@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"os"
@@ -52,7 +53,9 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 
 // printLogRecords prints the records of batches from the partition directory dir, starting at offset
 // from. The progress line ends with total.
-func (p *recordPrinter) printLogRecords(c *invocation, dir, total string, from log.Offset, batches iter.Seq2[log.Batch, error]) error {
+func (p *recordPrinter) printLogRecords(c *invocation, dir, total string, from log.Offset, batches iter.Seq2[log.Batch, error]) (err error) {
+	flush := c.BufferOutput()
+	defer func() { err = cmp.Or(err, flush()) }()
 	topic, partition := partitionFromDirName(dir)
 	markers := markerIndex{batches: batches}
 	for b, err := range batches {

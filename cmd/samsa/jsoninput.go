@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"iter"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/samsalog/samsa/internal/cli"
@@ -64,13 +66,14 @@ func (in *jsonLineDecoder) decode(line []byte, rec *jsonRecord) error {
 		return errors.New(`the text is not UTF-8; save it as UTF-8, or write binary data as {"Base64":"..."}`)
 	}
 	const remedy = `write one JSON object per line, such as {"Key":"ann","Value":"tea"}`
-	var object json.RawMessage
-	if err := json.Unmarshal(line, &object); err != nil {
+	if !json.Valid(line) {
+		err := json.Unmarshal(line, new(json.RawMessage))
 		if bad, ok := errors.AsType[*json.SyntaxError](err); ok {
 			err = fmt.Errorf("%w, at byte %d", err, bad.Offset)
 		}
 		return fmt.Errorf("%w; %s%s", err, describeJSONMistake(line), remedy)
 	}
+	object := bytes.TrimSpace(line)
 	if object[0] != '{' && object[0] != 'n' {
 		return fmt.Errorf("%.40s is not an object; %s%s", object, describeJSONMistake(line), remedy)
 	}
@@ -172,16 +175,25 @@ func (in *jsonLineDecoder) decodeHeaders(value []byte) ([]jsonHeader, error) {
 	return headers, nil
 }
 
+var jsonDecoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
+
 // jsonObjectFields iterates over the fields of a valid JSON object in order, including repeated
-// ones. It yields nothing for other JSON values.
+// ones. It yields nothing for other JSON values. The values are parts of object.
 func jsonObjectFields(object []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
-		d := json.NewDecoder(bytes.NewReader(object))
-		for open, _ := d.Token(); open == json.Delim('{') && d.More(); {
-			token, _ := d.Token()
-			name, _ := token.(string)
-			var value json.RawMessage
-			if d.Decode(&value) != nil || !yield(name, value) {
+		d := jsonDecoders.Get().(*jsontext.Decoder)
+		defer jsonDecoders.Put(d)
+		d.Reset(bytes.NewBuffer(object), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+		open, _ := d.ReadToken()
+		if open.Kind() != '{' {
+			return
+		}
+		for d.PeekKind() == '"' {
+			token, _ := d.ReadToken()
+			name := token.String()
+			value, err := d.ReadValue()
+			end := int(d.InputOffset())
+			if err != nil || !yield(name, object[end-len(value):end]) {
 				return
 			}
 		}

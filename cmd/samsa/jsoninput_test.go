@@ -21,7 +21,8 @@ func decodeLine(line string) (rec jsonRecord, warnings []string, err error) {
 
 func TestJSONBytesAreNilOnlyForNull(t *testing.T) {
 	want := map[string]jsonBytes{`null`: nil, `""`: {}, `"a\n"`: jsonBytes("a\n"), `{"Base64":"/w=="}`: {0xff}, `{"base64":""}`: {}}
-	for _, text := range []string{`{"city": "Rome"}`, `{}`, `[1,null]`, `12345678901234567890.10`, `false`, `{"Base64":"/w==","name":"a"}`} {
+	want[`"\ud83d\ude00 \ud83d \u00e9"`] = jsonBytes("😀 \ufffd é")
+	for _, text := range []string{`{"a":1,"a":"\ud800"}`, `{"city": "Rome"}`, `{}`, `[1,null]`, `12345678901234567890.10`, `false`, `{"Base64":"/w==","name":"a"}`} {
 		want[text] = jsonBytes(text)
 	}
 	for text, c := range want {

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"strings"
 	"time"
@@ -55,10 +56,7 @@ func (c *jsonBytes) UnmarshalJSON(b []byte) error {
 	case string(b) == "null":
 		*c = nil
 	case bytes.HasPrefix(b, []byte(`"`)):
-		var text string
-		err := json.Unmarshal(b, &text)
-		*c = jsonBytes(text)
-		return err
+		*c, _ = jsontext.AppendUnquote(make([]byte, 0, len(b)), b) // like encoding/json, it replaces a lone surrogate
 	case isBase64Object(b):
 		var e base64Object
 		if json.Unmarshal(b, &e) != nil || e.Base64 == nil {
@@ -106,6 +104,7 @@ type recordPrinter struct {
 	maxRecords   int       // 0 or less means no limit
 	rawOutput    bool
 	printedCount int
+	line         []byte // reused for raw output
 }
 
 func (p *recordPrinter) defineFlags(f *flagSet) {
@@ -135,11 +134,12 @@ func (p *recordPrinter) print(c *invocation, r jsonRecord) (more bool, err error
 	case p.rawOutput && !r.isData():
 		return true, nil
 	case p.rawOutput:
-		_, err = c.Out.Write(append(bytes.Clone(r.Value), '\n'))
+		p.line = append(append(p.line[:0], r.Value...), '\n')
+		_, err = c.Out.Write(p.line)
 	case c.JSON:
 		err = c.PrintJSONOrTable(r, nil)
 	default:
-		_, err = fmt.Fprintf(c.Out, "%s/%d@%d  %s  %s\n", cli.EscapeText(r.Topic), r.Partition, r.Offset, r.Time.Local().Format(time.DateTime), c.formatContent(r))
+		_, err = fmt.Fprintf(c.Out, "%s/%d@%d  %s  %s\n", cli.EscapeText(r.Topic), r.Partition, r.Offset, localTime(r.Time), c.formatContent(r))
 	}
 	p.printedCount++
 	return p.maxRecords <= 0 || p.printedCount < p.maxRecords, err

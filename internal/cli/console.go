@@ -51,17 +51,31 @@ func isTerminal(f *os.File) bool {
 	return err != nil || !os.SameFile(info, null)
 }
 
+// BufferOutput collects the output until flush is called, unless it goes to a terminal. It is for commands that
+// never wait for new records, because a reader of the output would wait too.
+func (c *Console) BufferOutput() (flush func() error) {
+	if c.CanClearScreen {
+		return func() error { return nil }
+	}
+	direct := c.Out
+	buffered := bufio.NewWriterSize(direct, 64<<10)
+	c.Out = buffered
+	return func() error {
+		c.Out = direct
+		return buffered.Flush()
+	}
+}
+
 // EscapeText makes text safe to print on a terminal. Control characters, including those that
 // change the text direction, are escaped as in Go.
 func EscapeText(text string) string {
-	clean := func(r rune) bool { return r != utf8.RuneError && strconv.IsPrint(r) }
-	if strings.IndexFunc(text, func(r rune) bool { return !clean(r) }) < 0 {
+	if isPrintableASCII(text) {
 		return text
 	}
 	var b strings.Builder
 	for len(text) > 0 {
 		r, size := utf8.DecodeRuneInString(text)
-		if clean(r) {
+		if r != utf8.RuneError && strconv.IsPrint(r) {
 			b.WriteRune(r)
 		} else {
 			quoted := strconv.Quote(text[:size])
@@ -70,6 +84,15 @@ func EscapeText(text string) string {
 		text = text[size:]
 	}
 	return b.String()
+}
+
+func isPrintableASCII[T string | []byte](text T) bool {
+	for i := range len(text) {
+		if text[i] < ' ' || text[i] > '~' {
+			return false
+		}
+	}
+	return true
 }
 
 // PrintJSONOrTable writes v as a line of JSON if -json is set. Otherwise it calls table to produce
@@ -128,6 +151,9 @@ func EncodeJSON(v any) ([]byte, error) {
 // EscapeJSON makes JSON safe to print on a terminal, by escaping the non-printable characters that
 // encoding/json leaves alone.
 func EscapeJSON(b []byte) []byte {
+	if isPrintableASCII(b) {
+		return b
+	}
 	var out []byte
 	for _, r := range string(b) {
 		if r < 0x7f || strconv.IsPrint(r) {
