@@ -75,7 +75,7 @@
 //
 // [App.Serve] starts and stops an HTTP server together with the App, and [App.Go] does so for any other
 // function. [App.Handler] serves the health probes, the metrics, and a web page that shows topics, groups
-// and jobs. It has no login, so keep it off your public port:
+// and jobs; [App.Probes] omits the page. It has no login, so keep it off your public port:
 //
 //	func serveAdmin(app *service.App) {
 //		mux := http.NewServeMux()

@@ -23,14 +23,26 @@ import (
 // It has no login. By default, the page shows names and numbers, and changes nothing; see
 // [Config.ShowRecords], [Config.Allow] and [Config.Hosts].
 func (a *App) Handler() http.Handler {
-	handler := http.HandlerFunc(a.serveHTTP)
+	return a.newHTTPHandler(func(w http.ResponseWriter, r *http.Request) { a.page.get().ServeHTTP(w, r) })
+}
+
+// Probes is like [App.Handler] without the page: it serves only "live", "ready" and "metrics". A program that never
+// calls Handler is several megabytes smaller, because the linker can then remove unused methods, including its own.
+func (a *App) Probes() http.Handler {
+	return a.newHTTPHandler(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "not found; the paths end in /live, /ready and /metrics, and only App.Handler serves the page", http.StatusNotFound)
+	})
+}
+
+func (a *App) newHTTPHandler(servePage http.HandlerFunc) http.Handler {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { a.serveHTTP(w, r, servePage) })
 	if len(a.deployment.hosts) == 0 {
 		return handler
 	}
 	return host.RestrictHosts(handler, a.deployment.hosts, "This page answers only to localhost, to IP addresses and to the names in the App's Config.Hosts.")
 }
 
-func (a *App) serveHTTP(w http.ResponseWriter, r *http.Request) {
+func (a *App) serveHTTP(w http.ResponseWriter, r *http.Request, servePage http.HandlerFunc) {
 	name := r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:]
 	stopping := a.stopping.Err() != nil
 	if name != "live" && stopping || name == "ready" && a.leaving.Load() {
@@ -45,7 +57,7 @@ func (a *App) serveHTTP(w http.ResponseWriter, r *http.Request) {
 
 	switch {
 	case name == "":
-		a.page.get().ServeHTTP(w, r)
+		servePage(w, r)
 	case name == "ready" && a.partsPending.Load():
 		unavailable(w, "the service is starting: "+a.startupDelay(ctx))
 	case name == "live", name == "ready", name == "metrics":

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -64,5 +65,30 @@ func TestRequestsThatWaitForTheClusterDoNotDelayTheDrain(t *testing.T) {
 		requests.Wait()
 		require.Less(t, time.Since(begun), time.Second)
 		require.NoError(t, stop())
+	})
+}
+
+func TestProbesServeEverythingButThePage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := openFixture(t, Config{Hosts: []string{"example.com"}})
+		Handle(f.App, "mail", inbox, ignoreValue)
+		requireGet := func(target string, status int, text string) {
+			t.Helper()
+			w := httptest.NewRecorder()
+			f.Probes().ServeHTTP(w, httptest.NewRequest(http.MethodGet, target, nil))
+			require.Equal(t, status, w.Code, "%s: %s", target, w.Body)
+			require.Contains(t, w.Body.String(), text)
+		}
+		requireGet("/samsa/ready", 503, "starting")
+		stop := f.goRun()
+		time.Sleep(time.Minute)
+		requireGet("/samsa/live", 200, "ok")
+		requireGet("/ready", 200, "ok")
+		requireGet("/samsa/metrics", 200, `samsa_consumer_lag_records{group="mail",topic="inbox"} 0`)
+		requireGet("/samsa/", 404, "only App.Handler serves the page")
+		requireGet("/samsa/readyz", 404, "/ready")
+		requireGet("http://other.example/samsa/metrics", 403, "Config.Hosts")
+		require.NoError(t, stop())
+		requireGet("/samsa/ready", 503, "shutting down")
 	})
 }

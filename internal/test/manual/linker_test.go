@@ -43,6 +43,7 @@ func TestLinkerCanRemoveUnusedMethods(t *testing.T) {
 	for name, program := range map[string]string{
 		"hello":       root + "/examples/hello",
 		"handler":     handlerWith(""),
+		"probes":      handlerWith("fmt.Println(app.Probes())"),
 		"shared port": handlerWith(`app.ServeWithTransport(nil, "/", nil)`),
 	} {
 		t.Run(name, func(t *testing.T) {
