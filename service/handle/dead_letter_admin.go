@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/internal/gaps"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/service/internal/lettercount"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
@@ -58,6 +59,9 @@ func NewestLetters(ctx context.Context, client *samsa.Client, group string) iter
 		part, info, err := deadLetterPartition(ctx, client, group)
 		if err != nil {
 			yieldErrorFunc(group, yield)(err)
+			return
+		}
+		if lettercount.AllDeleted(ctx, client, topics.DeadLetterTopic(group), info.Start, info.HighWatermark) {
 			return
 		}
 		seen := make(map[string]bool) // keys for which a newer record has been read

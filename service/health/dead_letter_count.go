@@ -7,7 +7,7 @@ import (
 	"github.com/samsalog/samsa/service/internal/lettercount"
 )
 
-var letterCounts lettercount.Memo
+var letterCounts = lettercount.Memo{Limit: maxDeadLettersCounted}
 
 // countLetters counts the dead letters of a group, up to a limit, given the state of their topic.
 func (c *collector) countLetters(ctx context.Context, group string, t *Topic) (lettercount.Count, error) {
@@ -16,7 +16,7 @@ func (c *collector) countLetters(ctx context.Context, group string, t *Topic) (l
 		n, _, err := read()
 		return n, err
 	}
-	return letterCounts.Get(c.client, t.Config.Name, t.Partitions[0].Start, t.Partitions[0].HighWatermark, read)
+	return letterCounts.Get(ctx, c.client, t.Config.Name, t.Partitions[0].Start, t.Partitions[0].HighWatermark, read)
 }
 
 // readLetterCount returns an error only if it has found no dead letter before it.

@@ -26,7 +26,7 @@ func (g *groupView) scanDead(ctx context.Context, matches func(*samsa.Record) bo
 		return nil
 	}
 	start, end, err := g.bounds(ctx, topic, 0)
-	if err != nil {
+	if err != nil || lettercount.AllDeleted(ctx, g.client, topic, start, end) {
 		return err
 	}
 	seen := make(map[string]bool)
@@ -46,7 +46,7 @@ func (g *groupView) scanDead(ctx context.Context, matches func(*samsa.Record) bo
 	return nil
 }
 
-var deadCounts lettercount.Memo
+var deadCounts = lettercount.Memo{Limit: maxDeadCounted}
 
 func (g *groupView) countDead(ctx context.Context, n *Counts) error {
 	name := topics.DeadLetterTopic(g.name)
@@ -57,7 +57,7 @@ func (g *groupView) countDead(ctx context.Context, n *Counts) error {
 	if err != nil {
 		return err
 	}
-	count, err := deadCounts.Get(g.client, name, start, end, func() (c lettercount.Count, complete bool, err error) {
+	count, err := deadCounts.Get(ctx, g.client, name, start, end, func() (c lettercount.Count, complete bool, err error) {
 		bytes := 0
 		err = g.scanDead(ctx, func(*samsa.Record) bool { return true }, func(_ ref, l handle.Letter) bool {
 			if c.More = c.Letters == maxDeadCounted || bytes > maxPageBytes; !c.More {

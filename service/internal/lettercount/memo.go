@@ -1,8 +1,7 @@
-// Package lettercount remembers the counts of dead letters. A count reads thousands of them, and past all deleted
-// ones that await compaction, so it is repeated only if their topic has changed.
 package lettercount
 
 import (
+	"context"
 	"sync"
 	"weak"
 
@@ -13,14 +12,16 @@ import (
 
 const maxTopics = 10_000
 
-// A Count is the number of a group's dead letters, up to the caller's limit.
+// A Count is the number of a group's dead letters, up to a limit.
 type Count struct {
 	Letters int
 	More    bool // the count has stopped early
 }
 
-// A Memo has the latest count of each dead-letter topic. The zero value is ready for concurrent use.
+// A Memo has the latest count of each dead-letter topic. It is safe for concurrent use.
 type Memo struct {
+	Limit int // of a Count
+
 	mu     sync.Mutex
 	latest map[key]entry
 }
@@ -41,9 +42,9 @@ type extent struct {
 	start, end samsa.Offset
 }
 
-// Get returns the count of a topic whose log has the given bounds. It calls read unless it has one for them, and keeps
-// the result if that is complete.
-func (m *Memo) Get(client *samsa.Client, topic string, start, end samsa.Offset, read func() (_ Count, complete bool, _ error)) (Count, error) {
+// Get returns the count of a topic whose log has the given bounds. It calls read unless it has one for them or the topic
+// has an index, and keeps the result if that is complete.
+func (m *Memo) Get(ctx context.Context, client *samsa.Client, topic string, start, end samsa.Offset, read func() (_ Count, complete bool, _ error)) (Count, error) {
 	source := unexported.Router(client).Source(topic, 0)
 	k, current := key{weak.Make(client), topic}, extent{source, start, end}
 	m.mu.Lock()
@@ -51,6 +52,11 @@ func (m *Memo) Get(client *samsa.Client, topic string, start, end samsa.Offset, 
 	m.mu.Unlock()
 	if ok && known.extent == current {
 		return known.count, nil
+	}
+	if n, ok := fromIndex(ctx, client, topic, start, end); ok {
+		count := Count{Letters: min(n, m.Limit), More: n > m.Limit}
+		m.put(k, entry{current, count})
+		return count, nil
 	}
 	count, complete, err := read()
 	if complete {
