@@ -1,11 +1,15 @@
 package handle
 
 import (
+	"errors"
 	"math/rand"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
@@ -104,6 +108,103 @@ func TestDeadLetterIDIndexNoticesALogThatHasRegrown(t *testing.T) {
 				require.NotZero(t, variantAt(2), "it would overwrite the other member's dead letter")
 				require.Zero(t, variantAt(1), "a member with a new index would choose the plain ID")
 			})
+		})
+	}
+}
+
+// An idFixture is an index whose callers all wait for its lock, and a topic with the dead letters of the offsets 0
+// to stored-1.
+type idFixture struct {
+	*deadLetterIDIndex
+	t      *testing.T
+	reads  atomic.Int64
+	denied atomic.Bool
+}
+
+func storedLetter(offset int, value string) Letter {
+	return Letter{Record: samsa.Record{Topic: "orders", Offset: samsa.Offset(offset), Time: time.Unix(1, 0), Value: []byte(value)}}
+}
+
+func newIDFixture(t *testing.T, stored int) *idFixture {
+	f := &idFixture{t: t}
+	topic := topics.DeadLetterTopic("mail")
+	authorize := func(r samsa.Request) error {
+		if r.Operation != samsa.OpRead || r.Topic != topic {
+			return nil
+		}
+		f.reads.Add(1)
+		if f.denied.Load() {
+			return errors.New("not allowed")
+		}
+		return nil
+	}
+	cfg := samsatest.Config{Brokers: 1, Topics: []samsa.TopicConfig{{Name: topic, Compact: true}}, Broker: samsa.Config{Authorize: authorize}}
+	client := samsatest.SetupConfig(t, cfg).Client()
+	producer, err := client.NewProducer(samsa.ProducerConfig{})
+	require.NoError(t, err)
+	defer producer.Close()
+	recs := make([]samsa.Record, stored)
+	for i := range recs {
+		recs[i] = new(storedLetter(i, "old")).encode("mail")
+		recs[i].Topic = topic
+	}
+	_, err = producer.SendTogether(t.Context(), recs)
+	require.NoError(t, err)
+	f.deadLetterIDIndex = newDeadLetterIDIndex(client, "mail", shareOf(1<<30, 1))
+	return f
+}
+
+// reserveTogether calls reserveUniqueID for each dead letter, and whileWaiting once all wait for the lock. It returns
+// which of them have kept their plain IDs.
+func (f *idFixture) reserveTogether(whileWaiting func(), letters ...Letter) []bool {
+	plain := make([]bool, len(letters))
+	var calls sync.WaitGroup
+	f.lock <- struct{}{}
+	for i, l := range letters {
+		calls.Go(func() {
+			assert.NoError(f.t, f.reserveUniqueID(f.t.Context(), &l))
+			plain[i] = l.Variant == 0
+		})
+		synctest.Wait()
+	}
+	whileWaiting()
+	<-f.lock
+	calls.Wait()
+	return plain
+}
+
+func TestWaitingCallersShareARefreshOfDeadLetterIDs(t *testing.T) {
+	for name, stored := range map[string]int{"scan": maxScannedDeadLetters, "lookup": maxScannedDeadLetters + 1} {
+		letters := []Letter{
+			storedLetter(stored, "new"), storedLetter(1, "old"), storedLetter(2, "new"), storedLetter(stored, "newer"), storedLetter(3, "new"),
+		}
+		want := []bool{true, true, false, false, false}
+		test := func(situation string, test func(*testing.T, *idFixture)) {
+			t.Run(name+"/"+situation, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { test(t, newIDFixture(t, stored)) })
+			})
+		}
+		test("one read serves all", func(t *testing.T, f *idFixture) {
+			require.Equal(t, want, f.reserveTogether(func() {}, letters...))
+			require.EqualValues(t, 1, f.reads.Load())
+			require.Equal(t, name == "scan", f.hasScanned)
+		})
+		test("the index is discarded after the refresh", func(t *testing.T, f *idFixture) {
+			require.Equal(t, want, f.reserveTogether(func() {
+				require.NoError(t, f.ensureRefreshed(t.Context(), new(idRequest)))
+				f.reset()
+			}, letters...))
+		})
+		test("the refresh fails", func(t *testing.T, f *idFixture) {
+			require.Equal(t, want, f.reserveTogether(func() {
+				f.denied.Store(true)
+				require.ErrorIs(t, f.ensureRefreshed(t.Context(), new(idRequest)), samsa.ErrDenied)
+				f.denied.Store(false)
+			}, letters...))
+		})
+		test("the index fills up", func(t *testing.T, f *idFixture) {
+			f.capacity = func() int { return 1 }
+			require.Equal(t, []bool{false, false}, f.reserveTogether(func() {}, storedLetter(2, "new"), storedLetter(3, "new")))
 		})
 	}
 }

@@ -57,7 +57,7 @@ func newRunner(m *member, res resources) *runner {
 	dispatcher := newDispatcher(m, mu, partitions, memory, res.handlers.batch != nil)
 	committer := &committer{
 		member: m, mu: mu, partitions: partitions, dispatcher: dispatcher,
-		commitLock: make(chan struct{}, 1), timeout: baseCommitTimeout,
+		waiters: make(map[*partitionState]int), commitLock: make(chan struct{}, 1), timeout: baseCommitTimeout,
 	}
 	deadLetters := &deadLetterWriter{
 		member: m, mu: mu, committer: committer,
