@@ -38,7 +38,24 @@ func Dropped(t reflect.Type, stored, reencoded, updated []byte) []string {
 // DroppedByMerge is [Dropped] for the result of a merge such as [KeepUnknown]. It trusts the merge with
 // the structs that the update may have moved or removed, unless they have their own encoding.
 func DroppedByMerge(t reflect.Type, stored, reencoded, merged []byte) []string {
+	if keepsEverything(t, stored, reencoded, merged) {
+		return nil
+	}
 	return comparison{merged: true}.run(t, stored, reencoded, merged)
+}
+
+// keepsEverything detects the common case without decoding the values: merged has as many unknown members as
+// stored, and the parts with their own encoding have been loaded unchanged.
+func keepsEverything(t reflect.Type, stored, reencoded, merged []byte) bool {
+	before, after := surveyOf(t, stored), surveyOf(t, merged)
+	if before == nil || after == nil || before.unmatched != after.unmatched {
+		return false
+	}
+	if before.opaque == 0 {
+		return true
+	}
+	loaded := surveyOf(t, reencoded)
+	return loaded != nil && loaded.opaque == before.opaque
 }
 
 // A comparison collects the paths of dropped members.

@@ -63,9 +63,29 @@ func TestDroppedHidesMapKeysInsideLists(t *testing.T) {
 func TestDroppedByMergeNamesOnlyUnintendedLosses(t *testing.T) {
 	const stored = `{"Main":{"Tax":1},"List":[{"Tax":2}],"Items":{"ann":{"Tax":3}},"Label":{"Text":"a","Color":"red"}}`
 	typ := reflect.TypeFor[account]()
-	reencoded := reencode(typ, []byte(stored)).text
+	reencoded := reencode(typ, []byte(stored))
 	require.Equal(t, []string{"Label.Color"}, DroppedByMerge(typ, []byte(stored), reencoded, []byte(`{"Main":{"Tax":1},"Label":{"Text":"a"}}`)))
 	require.Equal(t, []string{"Label.Color", "Main.Tax"}, DroppedByMerge(typ, []byte(stored), reencoded, []byte(`{"Main":{}}`)))
+}
+
+func TestDroppedByMergeDecodesValuesOnlyIfAMemberMayBeLost(t *testing.T) {
+	typ := reflect.TypeFor[account]()
+	for _, c := range []struct {
+		stored, merged string
+		want           []string
+	}{
+		{`{"New":1,"Main":{"Tax":1}}`, `{"Main":{"Tax":1},"New":1}`, nil},
+		{`{"List":[{"Tax":1}]}`, `{}`, nil},
+		{`{"New":1,"Label":{"Text":"a"}}`, `{"Label":{"Text":"b"},"New":1}`, nil},
+		{`{"New":1,"Label":{"Text":"a","Color":"red"}}`, `{"Label":{"Text":"a"},"New":1}`, []string{"Label.Color"}},
+		{`{"List":[{"Tax":1}],"New":1}`, `{"List":[{"Tax":1}]}`, []string{"New"}},
+		{`{"Total":1,"total":2}`, `{"Total":2}`, []string{"total"}},
+	} {
+		stored, merged := []byte(c.stored), []byte(c.merged)
+		reencoded := reencode(typ, stored)
+		require.Equal(t, c.want, DroppedByMerge(typ, stored, reencoded, merged), c.stored)
+		require.Equal(t, c.want == nil, keepsEverything(typ, stored, reencoded, merged), c.stored)
+	}
 }
 
 func TestDroppedLimitsTheLengthOfPaths(t *testing.T) {

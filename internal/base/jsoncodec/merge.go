@@ -20,17 +20,18 @@ func Merger(t reflect.Type) func(stored, updated []byte) ([]byte, error) {
 // marshaler, an unmarshaler or a fallback field, which may use members that no field names. For the
 // elements of a list, see merger.pairElements. If either value is not JSON, the result is updated.
 func KeepUnknown(t reflect.Type, stored, updated []byte) []byte {
-	if !hasUnknown(t, stored) {
+	found := surveyOf(t, stored)
+	if found == nil || !found.outline.hasUnknown || !json.Valid(updated) {
 		return updated
 	}
-	storedTree := parseTree(t, stored)
-	updatedTree := parseTree(t, updated)
-	if updatedTree == nil {
-		return updated
-	}
-	loaded := reencode(t, stored)
-	if loaded == nil { // the codec has its own decoder, which has migrated the value
-		loaded = storedTree
+	outline := &found.outline
+	storedTree := parseTree(t, stored, outline)
+	updatedTree := parseTree(t, updated, outline)
+	loaded := storedTree
+	if outline.kind == reflect.Slice || len(outline.children) > 0 { // only nested members depend on the loaded form
+		if encoded := reencode(t, stored); encoded != nil { // otherwise the codec's own decoder has migrated the value
+			loaded = parseTree(t, encoded, outline)
+		}
 	}
 	m := merger{out: make([]byte, 0, max(len(stored), len(updated))), classes: make(map[string]int)}
 	m.merge(storedTree, loaded, updatedTree)
@@ -38,7 +39,7 @@ func KeepUnknown(t reflect.Type, stored, updated []byte) []byte {
 }
 
 // reencode returns the encoding of the value that stored decodes to, or nil if there is none.
-func reencode(t reflect.Type, stored []byte) *treeNode {
+func reencode(t reflect.Type, stored []byte) []byte {
 	value := reflect.New(t)
 	if json.Unmarshal(stored, value.Interface()) != nil {
 		return nil
@@ -47,7 +48,7 @@ func reencode(t reflect.Type, stored []byte) *treeNode {
 	if err != nil {
 		return nil
 	}
-	return parseTree(t, encoded)
+	return encoded
 }
 
 // A merger writes the result of [KeepUnknown]. Its methods take three forms of one part: as it is

@@ -234,6 +234,14 @@ func TestKeepUnknownAllocatesInProportionToTheDepth(t *testing.T) {
 	require.Less(t, allocated(4000), 20*allocated(400))
 }
 
+func TestKeepUnknownBuildsNoTreeOfPartsWithoutUnknownMembers(t *testing.T) {
+	tree := newerTree{Child: &newerTree{List: make([]newerTree, 1000)}}
+	updated := mustMarshal(t, tree)
+	tree.New = "a"
+	stored := mustMarshal(t, tree)
+	require.Less(t, testing.AllocsPerRun(10, func() { KeepUnknown(reflect.TypeFor[olderTree](), stored, updated) }), 100.0)
+}
+
 func TestKeepUnknownReturnsTheUpdateItselfIfNothingIsUnknown(t *testing.T) {
 	_, value := nestedValues(3)
 	updated := slices.Clone(value)

@@ -3,6 +3,7 @@ package jsoncodec
 import (
 	"bytes"
 	"encoding/json"
+	"hash/maphash"
 	"reflect"
 	"unicode/utf8"
 )
@@ -22,44 +23,62 @@ type treeNode struct {
 	class      int  // see merger.classOf; zero until that has been called
 }
 
-// parseTree reads an encoded value of type t in one pass. It returns nil if text is not JSON.
-func parseTree(t reflect.Type, text []byte) *treeNode {
+// parseTree reads a valid encoded value of type t in one pass. If it has an outline, it enters only those members
+// of objects that the outline has. The others are leaves.
+func parseTree(t reflect.Type, text []byte, outline *treeNode) *treeNode {
+	p := parser{text: text}
+	return new(p.value(t, outline))
+}
+
+// A survey is the result of a pass over a value that builds no whole tree.
+type survey struct {
+	// outline has only the members that contain unknown ones, down to the first list.
+	outline treeNode
+
+	unmatched int    // the members outside lists that have no field of exactly their name
+	opaque    uint64 // a hash of the objects and lists that are known, but whose types do not determine their encoding
+}
+
+// surveyOf returns nil if text is not JSON.
+func surveyOf(t reflect.Type, text []byte) *survey {
 	if !json.Valid(text) { // this also limits the depth
 		return nil
 	}
-	p := parser{text: text}
-	return new(p.value(t))
+	p := parser{text: text, survey: new(survey)}
+	p.survey.outline = p.value(t, nil)
+	return p.survey
 }
 
-// hasUnknown is a cheaper parseTree for callers that need only that field. It builds no tree.
-func hasUnknown(t reflect.Type, text []byte) bool {
-	p := parser{text: text, discard: true}
-	return json.Valid(text) && p.value(t).hasUnknown
-}
+var opaqueSeed = maphash.MakeSeed()
 
 // A parser reads valid JSON.
 type parser struct {
 	text    []byte
 	pos     int
-	discard bool       // the nodes get no children
+	lists   int        // the number of unfinished ones
+	survey  *survey    // nil if the parser builds a tree
 	pending []treeNode // the children of the unfinished nodes
 }
 
-// value reads the next value. t is nil if its type is unknown.
-func (p *parser) value(t reflect.Type) treeNode {
+// value reads the next value. t is nil if the value is to be a leaf. outline is as in parseTree.
+func (p *parser) value(t reflect.Type, outline *treeNode) treeNode {
 	first := p.peek()
 	start := p.pos
 	var n treeNode
-	if first == '{' || first == '[' {
+	isContainer := t != nil && (first == '{' || first == '[')
+	if isContainer {
 		t = plainType(t)
 		n.kind = nodeKind(t, first)
 	}
 	if n.kind == reflect.Invalid {
 		p.skipValue()
 	} else {
-		p.readChildren(&n, t)
+		p.readChildren(&n, t, outline)
 	}
 	n.text = p.text[start:p.pos]
+	if isContainer && n.kind == reflect.Invalid && p.survey != nil {
+		p.survey.opaque = 31*p.survey.opaque + maphash.Bytes(opaqueSeed, n.text)
+	}
 	return n
 }
 
@@ -75,18 +94,26 @@ func nodeKind(t reflect.Type, bracket byte) reflect.Kind {
 	return reflect.Invalid
 }
 
-func (p *parser) readChildren(n *treeNode, t reflect.Type) {
+func (p *parser) readChildren(n *treeNode, t reflect.Type, outline *treeNode) {
+	var info *typeInfo
+	var outlined map[string]*treeNode
+	if n.kind == reflect.Slice {
+		p.lists++
+		defer func() { p.lists-- }()
+	} else {
+		info, outlined = infoOf(t), outline.members()
+	}
 	first := len(p.pending)
 	p.pos++
 	for p.peek() != '}' && p.peek() != ']' {
 		var child treeNode
 		if n.kind == reflect.Slice {
-			child = p.value(t.Elem())
+			child = p.value(t.Elem(), nil)
 		} else {
-			child = p.member(t)
+			child = p.member(t, info, outlined)
 		}
 		n.hasUnknown = n.hasUnknown || child.unknown || child.hasUnknown
-		if !p.discard {
+		if p.survey == nil || child.hasUnknown && p.lists == 0 {
 			p.pending = append(p.pending, child)
 		}
 	}
@@ -95,24 +122,43 @@ func (p *parser) readChildren(n *treeNode, t reflect.Type) {
 	p.pending = p.pending[:first]
 }
 
-// member reads the next member of a struct or a map.
-func (p *parser) member(t reflect.Type) treeNode {
+// member reads the next member of a struct or a map. outlined is nil if there is no outline.
+func (p *parser) member(t reflect.Type, info *typeInfo, outlined map[string]*treeNode) treeNode {
 	start := p.pos
 	p.skipString()
 	key := p.text[start:p.pos]
-	name := unquote(key)
-	var partType reflect.Type
-	if t.Kind() == reflect.Map {
-		partType = t.Elem()
-	} else if f, ok := infoOf(t).field(name); ok {
-		name = f.name
-		partType = f.typ
+	name, partType, exact := resolveKey(t, info, key)
+	if !exact && p.survey != nil && p.lists == 0 {
+		p.survey.unmatched++
 	}
-	n := p.value(partType)
+	unknown := partType == nil
+	if outlined != nil && outlined[name] == nil {
+		partType = nil
+	}
+	n := p.value(partType, outlined[name])
 	n.key = key
 	n.name = name
-	n.unknown = partType == nil
+	n.unknown = unknown
 	return n
+}
+
+// resolveKey returns the name and the type of a member of t. exact is false if the member has no field, or one
+// that is spelled differently.
+func resolveKey(t reflect.Type, info *typeInfo, key []byte) (name string, _ reflect.Type, exact bool) {
+	for i := range info.fields {
+		if f := &info.fields[i]; f.key == string(key) {
+			return f.name, f.typ, true
+		}
+	}
+	name = unquote(key)
+	if t.Kind() == reflect.Map {
+		return name, t.Elem(), true
+	}
+	f, ok := info.field(name)
+	if !ok {
+		return name, nil, false
+	}
+	return f.name, f.typ, false
 }
 
 func unquote(key []byte) string {
