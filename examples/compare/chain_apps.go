@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
-	"os"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service"
@@ -95,7 +93,7 @@ func serveChainApp(ctx context.Context, s setup, id int, brokerPorts, reportPort
 // startChainApp runs the three handlers in an App with the given broker ID. A single App opens no
 // port.
 func startChainApp(ctx context.Context, s setup, id int, ports []int, finish func(context.Context, ride) error) (*service.App, error) {
-	cfg := service.Config{Dir: brokerDir(s, id), Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))}
+	cfg := service.Config{Dir: brokerDir(s, id), Logger: errorLogger()}
 	if len(ports) > 1 {
 		cfg.Broker = samsa.Config{ID: samsa.BrokerID(id), Voters: loopbackVoters(ports)}
 	}
@@ -110,10 +108,6 @@ func startChainApp(ctx context.Context, s setup, id int, ports []int, finish fun
 	service.Handle(app, "matching", requested, func(ctx context.Context, r ride) error { return matched.Send(ctx, app, r) })
 	service.Handle(app, "payment", matched, func(ctx context.Context, r ride) error { return paid.Send(ctx, app, r) })
 	service.Handle(app, "notification", paid, finish)
-	go func() {
-		if err := app.Run(ctx); err != nil {
-			fmt.Fprintln(os.Stderr, "compare: the App has failed:", err)
-		}
-	}()
+	go runApp(ctx, app)
 	return app, nil
 }

@@ -66,6 +66,8 @@ type workload struct {
 	Rate           int  // if positive, the senders together send this many records per second
 	BusyGoroutines int  // number of goroutines that compute in the senders' process
 
+	Jobs jobKind // if set, the records of a Service are jobs (jobs.go)
+
 	Transactors int // if positive, this many producers commit transactions of Records records for -duration (transactions.go)
 
 	ShareWorkers int // if positive, this many clients of a share group accept a backlog (share.go)

@@ -9,7 +9,10 @@ import (
 
 // peerPrograms lists what must be on the PATH for the systems that this program neither contains
 // nor downloads.
-var peerPrograms = map[string][]string{"Redis": {"redis-server"}, "RabbitMQ": {"rabbitmq-server", "epmd"}, "River": {"postgres", "initdb"}}
+var peerPrograms = map[string][]string{
+	"Redis": {"redis-server"}, "Asynq": {"redis-server"}, "default Asynq": {"redis-server"},
+	"RabbitMQ": {"rabbitmq-server", "epmd"}, "River": {"postgres", "initdb"},
+}
 
 // whyLeftOut returns nil if the system can run.
 func whyLeftOut(c systemSpec) error {

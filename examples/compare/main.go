@@ -2,13 +2,14 @@
 //
 //	cd examples/compare && go run .
 //
-// It has nine scenarios (scenarios.go). Samsa keeps its default settings in all but the last:
+// It has ten scenarios (scenarios.go). Samsa keeps its default settings in all but the last:
 //
 //   - senders: 128 goroutines that each wait for one record, with an fsync in every system
 //   - service: the same while a handler receives and acknowledges the records, also on a busy host
 //   - tls: three broker processes with mutual TLS, and each system's own client
 //   - handlers: a pool of workers that handles a backlog of records
 //   - chain: three handlers in a row that pass each ride on exactly once, in one App and in three
+//   - jobs: a work queue with plain jobs, jobs with an ID and delayed jobs
 //   - transactions: producers that commit transactions over three partitions, with franz-go
 //   - share: the workers of a share group on batches of 16 KiB, with franz-go
 //   - history: an event store, with conditional sends per key and reads of one key's records
@@ -27,6 +28,7 @@
 //   - Redis: Redis Streams (redis.go)
 //   - RabbitMQ: its quorum queues (rabbitmq.go)
 //   - River: a job queue on PostgreSQL, in the chain scenario (river.go)
+//   - Asynq and default Asynq: a job queue on Redis, in the jobs scenario (asynq.go)
 //
 // In each round, the systems take turns running a scenario, each in a new process. A consumer
 // verifies every record. The tables show the medians over all rounds. The exit code is 1 if a
@@ -37,7 +39,7 @@
 //	go run . -scenario senders -row "1 broker" -partitions 1,1000 -only limit,Samsa
 //	go run . -scenario unsynced -only listener,kfake,Kafka
 //
-// Redis, RabbitMQ and River take part if their servers are on the PATH. To install them:
+// Redis, RabbitMQ, River and Asynq take part if their servers are on the PATH. To install them:
 //
 //	micromamba create -n peers -c conda-forge redis-server rabbitmq-server postgresql && micromamba activate peers
 //
@@ -79,7 +81,7 @@ import (
 var (
 	rounds          = flag.Int("rounds", 3, "`number` of times that each contestant runs")
 	systemFilter    = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
-	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, service, tls, handlers, chain, transactions, share, history, unsynced (default: all)")
+	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, service, tls, handlers, chain, jobs, transactions, share, history, unsynced (default: all)")
 	runTime         = flag.Duration("duration", 2*time.Second, "approximate `time` for each row, except in the unsynced scenario")
 	jvmWarmUpTime   = flag.Duration("warmup", 2*time.Minute, "`time` for which Kafka is warmed up, except in the unsynced scenario")
 	partitionCounts = countList{1, 24, 100}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -41,6 +42,10 @@ func TestShortFlagPrintsCompleteResultTables(t *testing.T) {
 		"| rides per second | Samsa |":                             0,
 		"| 1 instance, 20 rides per second |":                      0,
 		"| 3 instances, 128 rides in flight |":                     0,
+		"| jobs per second | Samsa |":                              0,
+		"| with an ID, 1 sender |":                                 0,
+		"| delayed, 128 senders |":                                 0,
+		"| plain, 20 jobs per second |":                            0,
 		"| transactions per second | listener |":                   0,
 		"| 1 broker, 20 workers, whole batches |":                  0,
 		"| 3 brokers, 20 workers, 10 records at a time |":          1, // kfake
@@ -218,10 +223,8 @@ func TestReceiptsDetectEveryFault(t *testing.T) {
 func TestInstalledPeersRunOrAreNamedAsMissing(t *testing.T) {
 	t.Setenv("COMPARE_AS_PROGRAM", "1")
 	for name, programs := range peerPrograms {
-		row := "1 partition"
-		if name == "River" {
-			row = "1 instance, 128 rides in flight"
-		}
+		const jobs = "with an ID, 128 senders"
+		row := cmp.Or(map[string]string{"River": "1 instance, 128 rides in flight", "Asynq": jobs, "default Asynq": jobs}[name], "1 partition")
 		want := "| " + row + " |"
 		for _, program := range slices.Backward(programs) {
 			if _, err := exec.LookPath(program); err != nil {

@@ -25,11 +25,15 @@ func newRedis(_ context.Context, s setup) (cluster, error) {
 	return &redisServer{brokerProcesses: brokers}, err
 }
 
-// start turns off snapshots and the rewriting of the append-only file, which favors Redis.
-func (r *redisServer) start(ctx context.Context) error {
-	err := r.launch(ctx, []*exec.Cmd{exec.Command("redis-server",
-		"--bind", "127.0.0.1", "--port", strconv.Itoa(r.ports[0]), "--dir", r.dir,
+// launchRedis turns off snapshots and the rewriting of the append-only file, which favors Redis.
+func (s *brokerProcesses) launchRedis(ctx context.Context) error {
+	return s.launch(ctx, []*exec.Cmd{exec.Command("redis-server",
+		"--bind", "127.0.0.1", "--port", strconv.Itoa(s.ports[0]), "--dir", s.dir,
 		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0")})
+}
+
+func (r *redisServer) start(ctx context.Context) error {
+	err := r.launchRedis(ctx)
 	if err != nil {
 		return err
 	}

@@ -125,6 +125,20 @@ var scenarios = []scenario{
 		measure: measureRows, format: resultSet.formatScenario,
 	},
 	{
+		name: "jobs",
+		caption: "A work queue with 16 workers and jobs of 100 B, from the send to the end of the handler, with an fsync before every acknowledgement. " +
+			"The rate of delayed jobs excludes their delay of 1 s",
+		unit:  "job",
+		fsync: true,
+		systems: []systemSpec{
+			{"Samsa", 1, "a `service.App` with an embedded broker", "", 0, newJobApp},
+			{"Asynq", 1, "a Redis process (`appendfsync always`), loopback TCP; polls every 10 ms", "", 0, asynqPollingEvery(asynqPollInterval)},
+			{"default Asynq", 1, "the same, but polls every second, and every 5 s for delayed jobs", "", 0, asynqPollingEvery(0)},
+		},
+		workloads: jobWorkloads,
+		measure:   measureRows, format: resultSet.formatScenario,
+	},
+	{
 		name:    "transactions",
 		caption: "Transactions of records of 1 KiB over 3 partitions, with franz-go and three broker processes",
 		unit:    "transaction",

@@ -70,6 +70,10 @@ func measureService(ctx context.Context, c keyedSystem, j *workloadRun, pids []i
 	}
 	r.p99Millis = j.p99AckMillis()
 	r.medianMillis = float64(j.ackLatencies[len(j.ackLatencies)/2]) / float64(time.Millisecond)
+	if j.Jobs == delayedJobs { // The wait for the last job is no work.
+		jobs := float64(len(j.ackLatencies))
+		r.recordsPerSecond = jobs / max(jobs/r.recordsPerSecond-jobDelay.Seconds(), measured.Seconds())
+	}
 	if j.Rate > 0 {
 		r.recordsPerSecond = 0 // The workload determines it.
 	}

@@ -36,7 +36,11 @@ func (rs resultSet) formatScenario(s scenario) string {
 		return func(w workload) float64 { return rs.median(w.Name, name) }
 	}
 	bestPeer := func(w workload) float64 {
-		return max(rate("NATS")(w), rate("kfake")(w), rate("Kafka")(w), rate("Redis")(w), rate("RabbitMQ")(w), rate("River")(w))
+		var best float64
+		for _, name := range []string{"NATS", "kfake", "Kafka", "Redis", "RabbitMQ", "River", "Asynq", "default Asynq"} {
+			best = max(best, rate(name)(w))
+		}
+		return best
 	}
 	writeTable(&b, unit+"s per second", rows, slices.Concat(
 		[]column{{"ideal", workload.idealRate}},
