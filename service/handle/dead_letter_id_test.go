@@ -117,6 +117,7 @@ func TestDeadLetterIDIndexNoticesALogThatHasRegrown(t *testing.T) {
 type idFixture struct {
 	*deadLetterIDIndex
 	t      *testing.T
+	client *samsa.Client
 	reads  atomic.Int64
 	denied atomic.Bool
 }
@@ -150,6 +151,7 @@ func newIDFixture(t *testing.T, stored int) *idFixture {
 	}
 	_, err = producer.SendTogether(t.Context(), recs)
 	require.NoError(t, err)
+	f.client = client
 	f.deadLetterIDIndex = newDeadLetterIDIndex(client, "mail", shareOf(1<<30, 1))
 	return f
 }
@@ -207,4 +209,15 @@ func TestWaitingCallersShareARefreshOfDeadLetterIDs(t *testing.T) {
 			require.Equal(t, []bool{false, false}, f.reserveTogether(func() {}, storedLetter(2, "new"), storedLetter(3, "new")))
 		})
 	}
+}
+
+func TestSharedLookupGivesEachDeadLetterItsOwnResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stored = maxScannedDeadLetters + 1
+		f := newIDFixture(t, stored)
+		require.NoError(t, Drop(t.Context(), f.client, "mail", storedLetter(1, "old")))
+		f.capacity = func() int { return 1 } // a full index does not matter for an ID that was looked up
+		letters := []Letter{storedLetter(2, "new"), storedLetter(1, "new"), storedLetter(stored, "new")}
+		require.Equal(t, []bool{false, false, true}, f.reserveTogether(func() {}, letters...))
+	})
 }

@@ -3,6 +3,7 @@ package handle
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -26,8 +27,9 @@ import (
 //     the owner deletes the dead letter as soon as it can.
 
 const (
-	intentRetryDelay    = 100 * time.Millisecond // at most, while the commit has no space for an intent
-	letterSearchTimeout = 3 * time.Second
+	intentRetryDelay       = 100 * time.Millisecond // at most, while the commit has no space for an intent
+	letterSearchTimeout    = 3 * time.Second
+	letterReplicationDelay = 400 * time.Millisecond // before a search is repeated for the dead letters in flight
 
 	// The time between the searches of rule 4 doubles within these limits.
 	minLetterSearchBackoff = 10 * time.Second
@@ -131,23 +133,29 @@ func (w *deadLetterWriter) search(ctx context.Context, rec samsa.Record, intent 
 	defer cancel()
 	router := unexported.Router(w.client)
 	topic := topics.DeadLetterTopic(w.cfg.Group)
-	_, info, err := router.LatestInfo(ctx, topic, 0)
-	if errors.Is(err, samsa.ErrUnknownTopic) {
-		return nil, nil
+	end := samsa.Offset(math.MaxInt64) // of the log when the search began; later dead letters must not prolong it
+	for {
+		_, info, err := router.LatestInfo(ctx, topic, 0)
+		if errors.Is(err, samsa.ErrUnknownTopic) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		end = min(end, info.End)
+		found, err := logread.FindLetters(ctx, router, topic, info.Start, info.HighWatermark, intent)
+		switch {
+		case err != nil:
+			return nil, err
+		case found[0] != nil:
+			return letterOf(rec, samsa.Record{Key: found[0].Key, Value: found[0].Value, Headers: found[0].Headers}), nil
+		case info.HighWatermark >= end:
+			return nil, nil
+		}
+		if !sleep.For(ctx, letterReplicationDelay) {
+			return nil, errLettersInFlight
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	found, err := logread.FindLetters(ctx, router, topic, info.Start, info.HighWatermark, intent)
-	switch {
-	case err != nil:
-		return nil, err
-	case found[0] != nil:
-		return letterOf(rec, samsa.Record{Key: found[0].Key, Value: found[0].Value, Headers: found[0].Headers}), nil
-	case info.End > info.HighWatermark:
-		return nil, errLettersInFlight
-	}
-	return nil, nil
 }
 
 // letterOf returns the dead letter that stored holds or deletes. It returns nil if that belongs to another

@@ -1,7 +1,9 @@
 package handle
 
 import (
+	"context"
 	"log/slog"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/partition/topics/deadletter"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -83,6 +86,39 @@ func TestIntentWithoutDeadLetterLastsUntilItsProducerHasGivenUp(t *testing.T) {
 				require.Equal(t, tc.postpones > 0, ok)
 				require.Equal(t, ok, s.window.LetterIntent(it) != nil)
 			})
+		})
+	}
+}
+
+func TestSearchWaitsOnlyForTheDeadLettersThatWereInFlightAtItsStart(t *testing.T) {
+	for fsync, want := range map[time.Duration]error{30 * time.Millisecond: nil, 2 * letterSearchTimeout: errLettersInFlight} {
+		synctest.Test(t, func(t *testing.T) {
+			c := samsatest.Start(t, 1)
+			client := c.Client()
+			require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "mail.dead", Partitions: 1}))
+			producer, err := client.NewProducer(samsa.ProducerConfig{})
+			require.NoError(t, err)
+			defer producer.Close()
+			other := samsa.Record{Topic: "mail.dead", Key: []byte("other")}
+			_, err = producer.Send(t.Context(), other)
+			require.NoError(t, err)
+			c.Disk(1).Delay(fsync)
+			defer c.Disk(1).Delay(0)
+			ctx, stop := context.WithCancel(t.Context())
+			var sending sync.WaitGroup
+			sending.Go(func() {
+				for sleep.For(ctx, 7*time.Millisecond) {
+					producer.SendAsync(ctx, other, nil)
+				}
+			})
+			time.Sleep(50 * time.Millisecond)
+
+			w := &deadLetterWriter{member: &member{cfg: Config{Group: "mail"}, client: client}}
+			l, err := w.search(t.Context(), samsa.Record{}, deadletter.Intent{})
+			stop()
+			sending.Wait()
+			require.Nil(t, l)
+			require.Equal(t, want, err)
 		})
 	}
 }
