@@ -105,7 +105,7 @@ type Config struct {
 	// Nil makes the page read-only.
 	Allow func(*http.Request, page.Action) error
 
-	// Hosts makes [App.Handler] refuse a request unless its Host header has localhost, an IP address or one
+	// Hosts makes [App.Handler] and [App.Probes] refuse a request unless its Host header has localhost, an IP address or one
 	// of these names, with any port. Without a login, that keeps other web sites from reading the page
 	// through a visitor's browser (DNS rebinding). To allow no further name, list only "localhost".
 	//

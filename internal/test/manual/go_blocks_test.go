@@ -25,6 +25,7 @@ var importPaths = map[string]string{
 	"context": "context", "sql": "database/sql", "errors": "errors", "fmt": "fmt", "http": "net/http", "os": "os", "signal": "os/signal",
 	"slog": "log/slog", "slices": "slices", "syscall": "syscall", "testing": "testing", "time": "time",
 	"samsa": "github.com/samsalog/samsa", "samsatest": "github.com/samsalog/samsa/samsatest",
+	"errgroup":   "golang.org/x/sync/errgroup",
 	"backup":     "github.com/samsalog/samsa/service/backup",
 	"service":    "github.com/samsalog/samsa/service",
 	"handle":     "github.com/samsalog/samsa/service/handle",
