@@ -23,8 +23,8 @@ func AllDeleted(ctx context.Context, client *samsa.Client, topic string, start, 
 	return ok && n == 0
 }
 
-// fromIndex returns the number of dead letters at the offset end or later. If ok is false, the caller must scan the
-// topic, and thereby learns of any error.
+// fromIndex returns the number of dead letters, counted once the log has reached end. If ok is false, the caller must
+// scan the topic, and thereby learns of any error.
 func fromIndex(ctx context.Context, client *samsa.Client, topic string, start, end samsa.Offset) (n int, ok bool) {
 	router := unexported.Router(client)
 	t, _ := router.View.Topic(topic)
