@@ -34,3 +34,34 @@ func TestDeadLettersOfDifferentPartitionsShareACommit(t *testing.T) {
 		f.requireLogged(partitions, "record became a dead letter")
 	})
 }
+
+func TestDeniedCommitOfOneTopicDoesNotHoldUpTheDeadLettersOfAnother(t *testing.T) {
+	withBrokers(t, 1, func(f *fixture) {
+		release := make(map[string]chan struct{})
+		admin := f.cluster.Broker(1).Client()
+		grant := func(topic string) samsa.Grant {
+			return samsa.Grant{Principal: "ANONYMOUS", May: samsa.MayHandle, Name: topic, Group: "mail"}
+		}
+		for _, topic := range []string{"orders", "refunds"} {
+			f.createTopics(samsa.TopicConfig{Name: topic})
+			f.send(topic, "a")
+			require.NoError(t, admin.Grant(f.Context(), grant(topic)))
+			release[topic] = make(chan struct{})
+		}
+		require.NoError(t, admin.EnforceACLs(f.Context(), true))
+		f.startHandlers(mailGroupConfig("orders", "refunds"), func(ctx context.Context, rec samsa.Record) error {
+			<-release[rec.Topic]
+			return rejectingHandler(ctx, rec)
+		})
+		time.Sleep(2500 * time.Millisecond)
+
+		require.NoError(t, admin.Revoke(f.Context(), grant("refunds")))
+		for _, topic := range []string{"refunds", "orders"} {
+			close(release[topic])
+			time.Sleep(100 * time.Millisecond)
+		}
+		letters := listDeadLetters(t, f.Context(), admin)
+		require.Len(t, letters, 1)
+		require.Equal(t, "orders", letters[0].Record.Topic)
+	})
+}
