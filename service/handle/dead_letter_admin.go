@@ -70,10 +70,14 @@ func NewestLetters(ctx context.Context, client *samsa.Client, group string) iter
 				yieldErrorFunc(group, yield)(err)
 				return
 			}
-			if l, ok := decodeDeadLetter(rec); ok && !seen[string(rec.Key)] && !yield(l, nil) {
-				return
+			if seen[string(rec.Key)] {
+				continue
 			}
 			seen[string(rec.Key)] = true
+			l, ok := decodeDeadLetter(rec)
+			if ok && !yield(l, nil) {
+				return
+			}
 		}
 	}
 }

@@ -34,8 +34,11 @@ func (g *groupView) scanDead(ctx context.Context, matches func(*samsa.Record) bo
 		if err != nil {
 			return err
 		}
+		if seen[string(rec.Key)] {
+			continue
+		}
 		l, ok := handle.ParseLetter(rec)
-		if seen[string(rec.Key)] || ok && !matches(&l.Record) {
+		if ok && !matches(&l.Record) {
 			continue
 		}
 		seen[string(rec.Key)] = true
