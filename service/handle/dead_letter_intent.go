@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/partition/topics/deadletter"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -36,6 +37,10 @@ const (
 	maxLetterSearchBackoff = 5 * time.Minute
 )
 
+// maxLetterWrites limits the concurrent writes of a partition's dead letters. It is below the number of intents that fit in
+// a commit, so that a new owner can write dead letters while those of a crashed one await rule 3.
+const maxLetterWrites = handlercommit.MaxLetterIntents * 3 / 4
+
 var (
 	errTooManyIntents     = errors.New("too many dead letters of the partition are unconfirmed")
 	errIntentNotCommitted = errors.New("the group's position could not be committed first")
@@ -47,6 +52,15 @@ func (w *deadLetterWriter) appendWithIntent(s *partitionState, it *window.Item, 
 	intent := &deadletter.Intent{KeyHash: deadletter.HashKey([]byte(l.ID())), From: w.ids.topicEnd()}
 	if intent.From < 0 { // this client may not read the topic
 		return w.appendTo(s.ctx, topic, l)
+	}
+	// The writers wait here, in order of arrival. In the competition for a free intent, some would starve.
+	select {
+	case s.letterWrites <- struct{}{}:
+		defer func() { <-s.letterWrites }()
+	case <-s.ctx.Done():
+		return s.ctx.Err()
+	case <-time.After(deadLetterWriteTimeout):
+		return errTooManyIntents
 	}
 	earlier := s.window.LetterIntent(it)
 	intent.From = searchStart(*intent, earlier)

@@ -29,6 +29,7 @@ type partitionState struct {
 	ctx            context.Context // context of this partition's handlers
 	cancel         context.CancelFunc
 	attemptStart   atomic.Pointer[cancelableContext] // see attemptStartCtx
+	letterWrites   chan struct{}                     // semaphore; see maxLetterWrites
 
 	// The parts share these state machines.
 	lifecycle
@@ -54,6 +55,7 @@ func newPartitionState(m *member, pos samsa.Position, isRequeueTopic bool) *part
 		tp:             pos.TopicPartition,
 		isRequeueTopic: isRequeueTopic,
 		descriptor:     &m.descriptor,
+		letterWrites:   make(chan struct{}, maxLetterWrites),
 		window:         window.New(pos, m.cfg.Attempts),
 		commits:        commitGate{committedOffset: pos.Offset},
 		wait:           waitLogState{takeover: window.ParseCommit(pos)},

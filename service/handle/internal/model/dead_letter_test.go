@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -359,30 +360,52 @@ func TestDeadLetterIsDeletedWhenItsTopicReturns(t *testing.T) {
 	})
 }
 
+// startMassRejecter starts a member whose 256 workers reject every record. Each of its writes takes the given time.
+func (c *cluster) startMassRejecter(write func(transport.Kind) time.Duration, calls *atomic.Int32) *member {
+	slowWrites := func(ctx context.Context, kind transport.Kind, call request) (transport.Frame, error) {
+		if slices.Contains(writeKinds, kind) && !sleep.For(ctx, write(kind)) {
+			return transport.Frame{}, errLost
+		}
+		return call(ctx)
+	}
+	return c.start(slowWrites, func(ctx context.Context, client *samsa.Client, cfg handle.Config) error {
+		cfg.Workers = 256
+		return handle.Run(ctx, client, cfg, func(context.Context, samsa.Record) error {
+			calls.Add(1)
+			return handle.Permanent(errLost)
+		})
+	})
+}
+
 func TestMoreRecordsFailAtOnceThanACommitHasIntents(t *testing.T) {
-	withCluster(t, 1, func(c *cluster) {
-		var recs []samsa.Record
-		for i := range 200 {
-			recs = append(recs, samsa.Record{Topic: "in", Value: fmt.Append(nil, i)})
-		}
-		c.produce(recs...)
-		var calls atomic.Int32
-		slowWrites := func(ctx context.Context, kind transport.Kind, call request) (transport.Frame, error) {
-			if slices.Contains(writeKinds, kind) {
-				time.Sleep(10 * time.Millisecond)
-			}
-			return call(ctx)
-		}
-		c.start(slowWrites, func(ctx context.Context, client *samsa.Client, cfg handle.Config) error {
-			cfg.Workers = 100
-			return handle.Run(ctx, client, cfg, func(context.Context, samsa.Record) error {
-				calls.Add(1)
-				return handle.Permanent(errLost)
+	for name, test := range map[string]struct {
+		records    int
+		afterCrash bool // of a member that has committed as many intents as it could, but has written no dead letter
+	}{
+		"for longer than the timeout of a write": {records: 2000},
+		"after a takeover":                       {records: 300, afterCrash: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, 1, func(c *cluster) {
+				recs := make([]samsa.Record, test.records)
+				for i := range recs {
+					recs[i] = samsa.Record{Topic: "in", Value: fmt.Append(nil, i)}
+				}
+				c.produce(recs...)
+				if test.afterCrash {
+					hangingLetters := map[transport.Kind]time.Duration{protocol.Produce.Kind: time.Hour}
+					m := c.startMassRejecter(func(kind transport.Kind) time.Duration { return hangingLetters[kind] }, new(atomic.Int32))
+					time.Sleep(2 * time.Second)
+					m.kill()
+					require.NotEmpty(c.t, c.intents())
+				}
+				var calls atomic.Int32
+				c.startMassRejecter(func(transport.Kind) time.Duration { return 40 * time.Millisecond }, &calls)
+				time.Sleep(2 * time.Minute)
+				require.Len(c.t, c.letters(), test.records)
+				require.EqualValues(c.t, test.records, calls.Load())
+				require.Empty(c.t, c.intents())
 			})
 		})
-		time.Sleep(10 * time.Second)
-		require.Len(c.t, c.letters(), 200)
-		require.EqualValues(c.t, 200, calls.Load())
-		require.Empty(c.t, c.intents())
-	})
+	}
 }
