@@ -379,11 +379,13 @@ func (c *cluster) startMassRejecter(write func(transport.Kind) time.Duration, ca
 
 func TestMoreRecordsFailAtOnceThanACommitHasIntents(t *testing.T) {
 	for name, test := range map[string]struct {
-		records    int
-		afterCrash bool // of a member that has committed as many intents as it could, but has written no dead letter
+		records int
+		crashes int // of members that have committed as many intents as they could, but have written no dead letter
+		repeats int // the most calls for records that have already failed
 	}{
 		"for longer than the timeout of a write": {records: 2000},
-		"after a takeover":                       {records: 300, afterCrash: true},
+		"after a takeover":                       {records: 300, crashes: 1},
+		"after two takeovers":                    {records: 300, crashes: 2, repeats: 256}, // no intent is free, so each worker times out once
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, 1, func(c *cluster) {
@@ -392,18 +394,20 @@ func TestMoreRecordsFailAtOnceThanACommitHasIntents(t *testing.T) {
 					recs[i] = samsa.Record{Topic: "in", Value: fmt.Append(nil, i)}
 				}
 				c.produce(recs...)
-				if test.afterCrash {
+				inherited := 0
+				for range test.crashes {
 					hangingLetters := map[transport.Kind]time.Duration{protocol.Produce.Kind: time.Hour}
 					m := c.startMassRejecter(func(kind transport.Kind) time.Duration { return hangingLetters[kind] }, new(atomic.Int32))
-					time.Sleep(2 * time.Second)
+					time.Sleep(sessionTimeout + 2*time.Second)
 					m.kill()
-					require.NotEmpty(c.t, c.intents())
+					require.Greater(c.t, len(c.intents()), inherited)
+					inherited = len(c.intents())
 				}
 				var calls atomic.Int32
 				c.startMassRejecter(func(transport.Kind) time.Duration { return 40 * time.Millisecond }, &calls)
 				time.Sleep(2 * time.Minute)
 				require.Len(c.t, c.letters(), test.records)
-				require.EqualValues(c.t, test.records, calls.Load())
+				require.LessOrEqual(c.t, int(calls.Load()), test.records+test.repeats)
 				require.Empty(c.t, c.intents())
 			})
 		})
