@@ -7,6 +7,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # With -trimpath, all checkouts share compiled packages, including those of earlier releases in
 # temporary directories. Test results are never reused, because some tests build other programs.
 export GOFLAGS="${GOFLAGS:-} -trimpath -count=1"
+# Compiling takes 30 % less CPU time without debug information and with rare garbage collections. Stack
+# traces need no debug information, and the tests keep their own settings for the collector.
+export GOFLAGS="$GOFLAGS -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=3GiB'"
 
 tmp=$(mktemp -d)
 trap clean_up EXIT
@@ -19,18 +22,24 @@ clean_up() {
 # modules prints the directory of every module, the root first.
 modules() { find . -name go.mod -not -path '*/testdata/*' -exec dirname {} \; | LC_ALL=C sort; }
 
+nested_modules() { modules | grep -vx .; }
+
 # suites prints the packages of the current module that ./... leaves out.
 suites() { awk '/^ignore \(/ { inside = 1; next } /^\)/ { inside = 0 } inside { print $1 }' go.mod; }
 
 # on_all_packages runs a command with ./... and the suites as its last arguments.
 on_all_packages() { suites | xargs "$@" ./...; }
 
-# in_each_module runs a command in the directory of every module.
-in_each_module() {
+in_each_module() { in_directories "$(modules)" "$@"; }
+
+in_each_nested_module() { in_directories "$(nested_modules)" "$@"; }
+
+# in_directories LIST COMMAND... runs a command in each of the directories.
+in_directories() {
   local dir
-  for dir in $(modules); do
-    echo "-- $dir: $*"
-    (cd "$dir" && "$@")
+  for dir in $1; do
+    echo "-- $dir: ${*:2}"
+    (cd "$dir" && "${@:2}")
   done
 }
 
