@@ -360,7 +360,9 @@ func TestDeadLetterIsDeletedWhenItsTopicReturns(t *testing.T) {
 	})
 }
 
-// startMassRejecter starts a member whose 256 workers reject every record. Each of its writes takes the given time.
+const massRejecterWorkers = 256
+
+// startMassRejecter starts a member whose workers reject every record. Each of its writes takes the given time.
 func (c *cluster) startMassRejecter(write func(transport.Kind) time.Duration, calls *atomic.Int32) *member {
 	slowWrites := func(ctx context.Context, kind transport.Kind, call request) (transport.Frame, error) {
 		if slices.Contains(writeKinds, kind) && !sleep.For(ctx, write(kind)) {
@@ -369,7 +371,7 @@ func (c *cluster) startMassRejecter(write func(transport.Kind) time.Duration, ca
 		return call(ctx)
 	}
 	return c.start(slowWrites, func(ctx context.Context, client *samsa.Client, cfg handle.Config) error {
-		cfg.Workers = 256
+		cfg.Workers = massRejecterWorkers
 		return handle.Run(ctx, client, cfg, func(context.Context, samsa.Record) error {
 			calls.Add(1)
 			return handle.Permanent(errLost)
@@ -381,11 +383,11 @@ func TestMoreRecordsFailAtOnceThanACommitHasIntents(t *testing.T) {
 	for name, test := range map[string]struct {
 		records int
 		crashes int // of members that have committed as many intents as they could, but have written no dead letter
-		repeats int // the most calls for records that have already failed
+		repeats int // the limit on handler calls beyond one per record
 	}{
 		"for longer than the timeout of a write": {records: 2000},
 		"after a takeover":                       {records: 300, crashes: 1},
-		"after two takeovers":                    {records: 300, crashes: 2, repeats: 256}, // no intent is free, so each worker times out once
+		"after two takeovers":                    {records: 300, crashes: 2, repeats: massRejecterWorkers}, // no intent is free, so each times out once
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, 1, func(c *cluster) {
@@ -398,7 +400,7 @@ func TestMoreRecordsFailAtOnceThanACommitHasIntents(t *testing.T) {
 				for range test.crashes {
 					hangingLetters := map[transport.Kind]time.Duration{protocol.Produce.Kind: time.Hour}
 					m := c.startMassRejecter(func(kind transport.Kind) time.Duration { return hangingLetters[kind] }, new(atomic.Int32))
-					time.Sleep(sessionTimeout + 2*time.Second)
+					time.Sleep(sessionTimeout + 2*time.Second) // it takes over when its predecessor's session expires
 					m.kill()
 					require.Greater(c.t, len(c.intents()), inherited)
 					inherited = len(c.intents())
