@@ -233,6 +233,7 @@ func (w *watchedTable) requireContent(want map[string]int, msgAndArgs ...any) {
 // requireOneStep reconnects over a slow link, and requires the table to change to want in one step.
 func (w *watchedTable) requireOneStep(want map[string]int) {
 	w.f.Helper()
+	synctest.Wait() // a response from within the outage must fail, or the table would see an intermediate state
 	before := w.content()
 	w.f.slow.Store(true)
 	w.f.offline.Store(false)
