@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,8 @@ type virtualCLI struct {
 	t              *testing.T
 	client         *samsa.Client
 	stdin          string
+	stdinStaysOpen bool          // a read after the end of stdin blocks
+	interactive    bool          // standard input is a terminal
 	terminal       bool          // standard output is a terminal
 	interruptAfter time.Duration // 0 for no interrupt
 }
@@ -44,7 +47,12 @@ func (v virtualCLI) run(line string, more ...string) (code int, stdout, stderr s
 		defer time.AfterFunc(v.interruptAfter, interrupt).Stop()
 	}
 	var out, errOut bytes.Buffer
-	con := cli.Console{In: strings.NewReader(v.stdin), Out: &out, Err: &errOut, CanClearScreen: v.terminal}
+	con := cli.Console{In: strings.NewReader(v.stdin), Out: &out, Err: &errOut, Interactive: v.interactive, CanClearScreen: v.terminal}
+	if v.stdinStaysOpen {
+		rest, writer := io.Pipe()
+		defer func() { require.NoError(v.t, writer.Close()) }()
+		con.In = io.MultiReader(con.In, rest)
+	}
 	c := &invocation{Console: con, interruptCtx: ctx, client: v.client}
 	cmd, _, args := findCommand(append(strings.Fields(line), more...))
 	require.NotNil(v.t, cmd, line)

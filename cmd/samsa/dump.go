@@ -70,12 +70,15 @@ func (p *recordPrinter) printLogRecords(c *invocation, dir, total string, from l
 			if r.Offset < from {
 				continue
 			}
+			if c.interruptCtx.Err() != nil {
+				return fmt.Errorf("interrupted before offset %d, so the dump is incomplete", r.Offset)
+			}
 			c.ShowProgress("offset %d%s", r.Offset, total)
 			rec := toJSONRecord(samsa.Record{Topic: topic, Partition: partition, Offset: r.Offset, Time: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers})
 			if rec.Transaction = transaction; b.Control() {
 				rec.Key, rec.Value = nil, nil
 			}
-			if more, err := p.print(c, rec); !more || err != nil || c.interruptCtx.Err() != nil {
+			if more, err := p.print(c, rec); !more || err != nil {
 				return err
 			}
 		}

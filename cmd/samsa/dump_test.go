@@ -1,9 +1,14 @@
 package main
 
 import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/log"
 	"github.com/stretchr/testify/require"
 )
@@ -22,4 +27,15 @@ func TestDumpShowsAppendTimeAndOmitsDeletedRecords(t *testing.T) {
 	s := &cliRunner{t: t}
 	require.Equal(t, "kept\n", s.mustRun("dump -raw", dir))
 	require.Contains(t, s.mustRun("dump -json", dir), `"2020-06-1`)
+}
+
+func TestInterruptedDumpFails(t *testing.T) {
+	file := filepath.Join(t.TempDir(), firstSegmentFile)
+	require.NoError(t, os.WriteFile(file, encodeBatchAtOffset(0, "tea"), 0o600))
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	var out, errOut bytes.Buffer
+	require.Equal(t, 1, run(ctx, []string{"dump", file}, cli.Console{Out: &out, Err: &errOut}))
+	require.Contains(t, errOut.String(), "interrupted before offset 0, so the dump is incomplete")
+	require.Empty(t, out.String())
 }

@@ -94,11 +94,16 @@ func produceRecords(f *flagSet) func(*invocation) error {
 		if err := producer.Flush(ctx); err != nil && !results.failed() {
 			return err
 		}
-		c.PrintInfo("records sent to %s: %d", topic.Name(), results.ackedCount)
-		if results.firstErr != nil && c.JSON {
-			return fmt.Errorf("%w (records sent to %s: %d)", results.firstErr, topic.Name(), results.ackedCount)
+		err = results.firstErr
+		// The end of a pipe does not show that the input is complete, because its writer gets the interrupt too.
+		if err == nil && c.interruptCtx.Err() != nil && !c.Interactive {
+			err = fmt.Errorf("interrupted after line %d; any later lines were not sent", read)
 		}
-		return results.firstErr
+		c.PrintInfo("records sent to %s: %d", topic.Name(), results.ackedCount)
+		if err != nil && c.JSON {
+			return fmt.Errorf("%w (records sent to %s: %d)", err, topic.Name(), results.ackedCount)
+		}
+		return err
 	}
 }
 
