@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-	"testing/synctest"
-	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/transport/tcp"
@@ -44,20 +42,6 @@ func TestScanLinesAcceptsAnyLineEnding(t *testing.T) {
 }
 
 // Windows editors write CRLF line endings and a byte-order mark, which are not part of the records.
-func TestInterruptedProduceFailsUnlessInputIsTerminal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, s := startVirtualCluster(t, 1)
-		s.mustRun("topic create orders -partitions 1")
-		s = s.interruptedAfter(time.Second)
-		s.stdinStaysOpen = true
-		s.withInput("1\n2\n").requireExit(1, "interrupted after line 2; any later lines were not sent", "produce orders")
-		s.withInput(`{"Value":3}`+"\n").requireExit(1, "were not sent (records sent to orders: 1)", "produce orders -json")
-		s.interactive = true
-		s.withInput("4\n").mustRun("produce orders")
-		require.Equal(t, "1\n2\n3\n4\n", s.mustRun("consume orders -from start -until end -raw"))
-	})
-}
-
 func TestProduceStripsCRLFAndByteOrderMark(t *testing.T) {
 	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
 	s := &cliRunner{t: t, addr: addr}

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -94,8 +95,8 @@ func produceRecords(f *flagSet) func(*invocation) error {
 		if err := producer.Flush(ctx); err != nil && !results.failed() {
 			return err
 		}
-		err = results.firstErr
-		// The end of a pipe does not show that the input is complete, because its writer gets the interrupt too.
+		err = results.err()
+		// An interrupt also counts after the end of the input, which it may have caused by stopping the writer of a pipe.
 		if err == nil && c.interruptCtx.Err() != nil && !c.Interactive {
 			err = fmt.Errorf("interrupted after line %d; any later lines were not sent", read)
 		}
@@ -107,26 +108,45 @@ func produceRecords(f *flagSet) func(*invocation) error {
 	}
 }
 
-// sendResults counts the acknowledged records and keeps the first error.
+// sendResults counts the acknowledged records, and keeps the error of the earliest line. The results of
+// different partitions arrive in any order.
 type sendResults struct {
-	mu         sync.Mutex // guards the fields below
-	ackedCount int
-	firstErr   error
+	mu           sync.Mutex // guards the fields below
+	ackedCount   int
+	lastSentLine int // the last line that was stored, or has an unknown outcome
+	failedLine   int
+	failure      error // of failedLine
 }
 
 func (t *sendResults) add(line int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if err == nil || errors.Is(err, samsa.ErrOutcomeUnknown) {
+		t.lastSentLine = max(t.lastSentLine, line)
+	}
 	switch {
 	case err == nil:
 		t.ackedCount++
-	case t.firstErr == nil:
-		t.firstErr = fmt.Errorf("line %d: %w", line, err)
+	case t.failure == nil || line < t.failedLine:
+		t.failedLine, t.failure = line, err
 	}
+}
+
+// err returns the error of the earliest line that has failed, or nil.
+func (t *sendResults) err() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case t.failure == nil:
+		return nil
+	case t.lastSentLine > t.failedLine:
+		return fmt.Errorf("line %d: %w; later lines up to %d may have been stored", t.failedLine, t.failure, t.lastSentLine)
+	}
+	return fmt.Errorf("line %d: %w", t.failedLine, t.failure)
 }
 
 func (t *sendResults) failed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.firstErr != nil
+	return t.failure != nil
 }
