@@ -96,7 +96,7 @@ func produceRecords(f *flagSet) func(*invocation) error {
 			return err
 		}
 		err = results.err()
-		// An interrupt also counts after the end of the input, which it may have caused by stopping the writer of a pipe.
+		// The end of the input does not show that it was complete: the interrupt may have stopped the writer of a pipe.
 		if err == nil && c.interruptCtx.Err() != nil && !c.Interactive {
 			err = fmt.Errorf("interrupted after line %d; any later lines were not sent", read)
 		}
