@@ -24,11 +24,11 @@ var workQueues = []program{
 		conditions: []condition{trickle},
 	},
 	{
-		main: deployBesideOneLongJob, since: unreleased, inputs: orders, checks: checks(eachOnce, committed),
+		main: deployBesideOneLongJob, since: "0.10.0", inputs: orders, checks: checks(eachOnce, committed),
 		conditions: []condition{trickle},
 	},
 	{
-		main: payOneAtATimePerAccount, since: unreleased, checks: checks(eachOnce),
+		main: payOneAtATimePerAccount, since: "0.10.0", checks: checks(eachOnce),
 		conditions: []condition{{records: 200, partitions: 6, batch: 1, valueBytes: 100}},
 	},
 	{
