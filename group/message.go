@@ -98,7 +98,7 @@ type (
 		RebalanceMs int32
 		Assignment  *Assignment
 		Reason      string // explains an error Code to the user; may be empty
-		Incremental bool   // confirms HeartbeatRequest.Incremental, which Kafka and release 0.9.0 ignore
+		Incremental bool   // confirms HeartbeatRequest.Incremental, which Kafka ignores
 	}
 
 	// Assignment lists the partitions that a member may hold. The member must revoke all others,

@@ -56,7 +56,7 @@ func Assign(t *partition.Table, id partition.ID, self partition.BrokerID, epoch 
 // while a substitute still has the space that is kept for handlers.
 func Substitutes(t *partition.Table, id partition.ID) (substitutes []partition.BrokerID) {
 	st, known := t.Partition(id)
-	if !known || t.Level() < partition.LevelOfSubstitutes {
+	if !known {
 		return nil
 	}
 	membersWithSpace := 0

@@ -35,8 +35,6 @@ func TestOnlyISREligibleBrokersCountAsActivePeers(t *testing.T) {
 	require.Equal(t, []Peer{{ID: 2, Epoch: 1, Active: true}, {ID: 3, Epoch: 1}, {ID: 4, Epoch: 1}, {ID: 5, Epoch: 1}}, a.Peers)
 
 	table.Apply(3, []partition.Record{partition.ChangeBroker{ID: 1, Epoch: 1, Full: true}})
-	require.Empty(t, Substitutes(table, id), "an older controller would reject them")
-	table.Apply(4, []partition.Record{partition.SetLevel{Level: partition.LevelOfSubstitutes}})
 	require.Equal(t, []partition.BrokerID{4}, Substitutes(table, id))
 }
 

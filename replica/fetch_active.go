@@ -35,8 +35,3 @@ func (c *activePartitionCounter) record(now time.Time, countedIn *time.Time, thr
 
 // hasMany reports whether a recent window has reached the threshold.
 func (c *activePartitionCounter) hasMany(now time.Time) bool { return now.Before(c.manyUntil) }
-
-// keepsActiveInSession reports whether even the active partitions use incremental fetches.
-func (s *FetchScheduler[C]) keepsActiveInSession(now time.Time) bool {
-	return s.leaderDefersInSession && s.active.hasMany(now)
-}

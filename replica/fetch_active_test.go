@@ -39,20 +39,13 @@ func TestActivePartitionCounterCountsDistinctPartitionsPerWindow(t *testing.T) {
 	}
 }
 
-// newManyActiveHarness returns a scheduler that has just found its three partitions to be many.
-func newManyActiveHarness(t *testing.T) *schedulerHarness {
+// newActiveSessionHarness returns a scheduler whose three active partitions are in the session.
+func newActiveSessionHarness(t *testing.T) *schedulerHarness {
 	h := newSchedulerHarness(t, 1, 2, 3)
 	h.scheduler.cfg.ManyPartitions = 3
 	r := h.beginFetch(Full)
 	require.False(t, r.Request.DeferInSession)
-	h.completeFetch(r, 1, 2, 3)
-	return h
-}
-
-// newActiveSessionHarness returns a scheduler whose three active partitions are in the session.
-func newActiveSessionHarness(t *testing.T) *schedulerHarness {
-	h := newManyActiveHarness(t)
-	_, actions := h.completeFetch(h.beginFetch(Full), 1, 2, 3)
+	_, actions := h.completeFetch(r, 1, 2, 3)
 	require.Equal(t, startLoopAction(Incremental), actions)
 	require.ElementsMatch(t, []int{1, 2, 3}, h.runEmptyFetch(Incremental))
 	require.Nil(t, h.beginFetch(Full))
@@ -74,9 +67,8 @@ func TestManyActivePartitionsStayInTheSession(t *testing.T) {
 
 func TestActivePartitionReturnsToFullFetches(t *testing.T) {
 	for name, change := range map[string]func(*schedulerHarness){
-		"few are active":        func(h *schedulerHarness) { h.now = h.now.Add(manyActiveTimeout) },
-		"leader was downgraded": func(h *schedulerHarness) { h.leaderIsOld = true },
-		"left the ISR":          func(h *schedulerHarness) { h.replicasNeedingFullFetch[2] = true },
+		"few are active": func(h *schedulerHarness) { h.now = h.now.Add(manyActiveTimeout) },
+		"left the ISR":   func(h *schedulerHarness) { h.replicasNeedingFullFetch[2] = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newActiveSessionHarness(t)
@@ -87,16 +79,6 @@ func TestActivePartitionReturnsToFullFetches(t *testing.T) {
 			require.Equal(t, []int{2}, h.runEmptyFetch(Full))
 		})
 	}
-}
-
-func TestManyActivePartitionsKeepFullFetchesFromAnOldLeader(t *testing.T) {
-	h := newManyActiveHarness(t)
-	h.leaderIsOld = true
-	r := h.beginFetch(Full)
-	require.True(t, r.Request.DeferInSession)
-	_, actions := h.completeFetch(r, 1, 2, 3)
-	require.Zero(t, actions)
-	require.Nil(t, h.beginFetch(Incremental))
 }
 
 func TestPartitionsWithErrorsAreNotActive(t *testing.T) {
@@ -118,17 +100,14 @@ func TestIncrementalFetchCarriesOnlyTheAcksThatItWillPoll(t *testing.T) {
 		replica       int
 		flushedInline bool
 		polled        bool // the next round has polled the replica, and has yet to build its request
-		leaderIsOld   bool
 		want          FetchActions
 	}{
 		"about to be listed": {replica: 1, flushedInline: true},
 		"flushed later":      {replica: 1, want: startLoopAction(Ack)},
 		"in the session":     {replica: 2, flushedInline: true, want: startLoopAction(Ack)},
 		"already polled":     {replica: 1, flushedInline: true, polled: true, want: startLoopAction(Ack)},
-		"old leader":         {replica: 1, flushedInline: true, leaderIsOld: true, want: startLoopAction(Ack)},
 	} {
 		h := newActiveSessionHarness(t)
-		h.leaderIsOld = tt.leaderIsOld
 		h.completeFetch(h.beginFetch(Incremental), 1)
 		if tt.polled {
 			h.scheduler.Begin(h.now, &FetchRound[int]{Lane: Incremental})

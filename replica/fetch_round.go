@@ -213,9 +213,6 @@ func (m *FetchResponse) Err() error {
 // order.
 func (s *FetchScheduler[C]) HandleResponse(now time.Time, r *FetchRound[C], resp *FetchResponse) FetchActions {
 	var actions FetchActions
-	if r.Request.DeferInSession {
-		s.leaderDefersInSession = resp.DeferInSession
-	}
 	switch r.Lane {
 	case Full:
 		s.handleFullFetchResponse(r, resp)
@@ -301,7 +298,7 @@ func (s *FetchScheduler[C]) RecordUpdates(now time.Time, r *FetchRound[C]) {
 		s.fullFetchImminent = r.responseHadChanges
 	}
 	if r.Lane == Incremental {
-		s.incrementalFetchImminent = r.responseHadChanges && s.keepsActiveInSession(now)
+		s.incrementalFetchImminent = r.responseHadChanges && s.active.hasMany(now)
 	}
 }
 

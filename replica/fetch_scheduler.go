@@ -54,9 +54,8 @@ import (
 //     include a copy has a MinBytes of 0, and the caller should lower its MaxBytes to suit the link.
 //     A partition that joins the full loop does not interrupt such a fetch.
 //  9. While many partitions are active, listing them all costs more than the records. The requests
-//     then set DeferInSession, and if the leader confirms it, the in-sync partitions use incremental
-//     fetches however active they are. An earlier release does not confirm, so its followers keep
-//     full fetches.
+//     then set DeferInSession, and the in-sync partitions use incremental fetches however active
+//     they are.
 //
 // Calls return [FetchActions] for the caller to execute. The caller runs each started loop as
 // follows:
@@ -85,7 +84,6 @@ type FetchScheduler[C any] struct {
 	lastCopyAt   time.Time // start of the latest round with a copy
 
 	active                   activePartitionCounter
-	leaderDefersInSession    bool // the leader confirmed the latest request with DeferInSession
 	incrementalFetchImminent bool // like fullFetchImminent, but only under rule 9
 
 	full        fullFetchSet[C]
@@ -108,7 +106,7 @@ type FetchSchedulerConfig struct {
 }
 
 func (s *FetchScheduler[C]) clock(now time.Time) fetchClock {
-	return fetchClock{now, s.lastRequestSequence, s.cfg.Remote, s.copying || s.keepsActiveInSession(now)}
+	return fetchClock{now, s.lastRequestSequence, s.cfg.Remote, s.copying || s.active.hasMany(now)}
 }
 
 // A ScheduledReplica is the scheduler's handle for a replica that follows the leader in one leader

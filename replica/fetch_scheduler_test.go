@@ -513,7 +513,6 @@ type schedulerHarness struct {
 	replicas                 map[int]*ScheduledReplica[int]
 	replicasDecliningFetch   map[int]bool // replicas that decline to fetch when polled
 	replicasNeedingFullFetch map[int]bool // replicas that cannot use incremental fetches
-	leaderIsOld              bool         // the leader ignores DeferInSession
 }
 
 func newSchedulerHarness(t *testing.T, replicas ...int) *schedulerHarness {
@@ -577,7 +576,7 @@ func (h *schedulerHarness) completeFetch(r *FetchRound[int], updated ...int) (ac
 
 func (h *schedulerHarness) handleResponse(r *FetchRound[int], code partition.Code, updated ...int) (accepted []int) {
 	isUpdated := make(map[int]bool)
-	resp := FetchResponse{DeferInSession: r.Request.DeferInSession && !h.leaderIsOld}
+	var resp FetchResponse
 	for _, c := range updated {
 		isUpdated[c] = true
 		if r.Lane == Incremental {

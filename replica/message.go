@@ -66,7 +66,7 @@ type (
 		// no effect, and the follower must start a new session.
 		Lost       bool
 		Partitions []FetchAnswer
-		// DeferInSession confirms [FetchRequest.DeferInSession]. It is for 0.9.0 only, whose followers expect it.
+		// DeferInSession confirms [FetchRequest.DeferInSession]. It is for 0.10.0 only, whose followers expect it.
 		DeferInSession bool
 	}
 

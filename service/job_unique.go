@@ -70,8 +70,8 @@ func (t Topic[T]) uniqueness() uniqueness {
 // such job, or it has ended more than [Topic.IDWindow] ago or without a report, the error matches [ErrUnknownJob].
 //
 // Any App may call it, with the grant [samsa.MaySchedule]. It costs as much as the Send of a job, whatever the backlog. If the
-// topic lacks [Topic.UniqueUntilHandled], or an App of release 0.9.0 delivers its jobs, the error matches
-// [samsa.ErrUnsupported]. In a handler, it does not see the jobs of the running call.
+// topic lacks [Topic.UniqueUntilHandled], the error matches [samsa.ErrUnsupported]. In a handler, it does not see
+// the jobs of the running call.
 func (t Topic[T]) Status(ctx context.Context, a *App, id string) (JobStatus, error) {
 	status, err := t.queryJob(ctx, a, id, (*scheduler.Service).Status)
 	return status, wrapJobError("get the status of", t.Codec.Name, id, err)

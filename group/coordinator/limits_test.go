@@ -76,7 +76,7 @@ func TestOwnerOfExpiredIDReturnsAtLimit(t *testing.T) {
 	first := f.initID(name(0), 1, txn.Identity{}).Producer
 	f.initID(name(1), 1, txn.Identity{})
 	f.sleep(testTimeout + txn.MinRandomNameExpiry - time.Second)
-	require.Contains(t, f.initID(name(2), 1, txn.Identity{}).Text, "MaxTransactionalIDs", "a transaction may be about to write")
+	require.Contains(t, f.initID(name(2), 1, txn.Identity{}).Code.Error(), "MaxTransactionalIDs", "a transaction may be about to write")
 	f.sleep(time.Second)
 	require.Equal(t, partition.OK, f.initID(name(2), 1, txn.Identity{}).Code)
 	require.NotContains(t, f.byName, name(0))

@@ -15,9 +15,6 @@ const maxParticipants = 1 << 16
 func ErrorResponse(message any, code partition.Code) any {
 	switch message.(type) {
 	case InitRequest:
-		if code.Is(partition.LimitExceeded) { // earlier releases do not know the code, but show the text
-			return InitResponse{Code: code, Text: code.Error()}
-		}
 		return InitResponse{Code: code}
 	case JoinRequest:
 		return JoinResponse{Code: code}

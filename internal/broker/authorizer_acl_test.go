@@ -85,8 +85,8 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 		rule("PartitionInfo", &partition.InfoRequest{ID: rides, Producers: 1}, onRides(acl.Read)),
 		rule("DeleteBefore DeleteTopic", nil, onRides(acl.Delete)),
 		rule("DeleteTopic", &partition.DeleteTopicRequest{Name: "fares", Topic: rides.Topic}, onRides(acl.Delete)),
-		rule("CreateTopic CreateTopicWithKeyHash CreateTopicExtended CreateTopicPlain", nil, allow(acl.Create, acl.Topic, "new")),
-		rule("AlterTopic AlterTopicExtended AlterTopicPlain ReplaceTopicConfig", nil, onRides(acl.AlterConfigs)),
+		rule("CreateTopic", nil, allow(acl.Create, acl.Topic, "new")),
+		rule("AlterTopic ReplaceTopicConfig", nil, onRides(acl.AlterConfigs)),
 		rule("AddPartitions", nil, onRides(acl.Alter)),
 
 		rule("GroupHeartbeat ClassicGroup", nil, onGroup(acl.Read)),

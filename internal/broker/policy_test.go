@@ -216,14 +216,9 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"SyncMetadata", 51, nil, nil, nil, 0},
 		{"Ping", 52, nil, nil, nil, 0},
 		{"ReadSession", 53, &partition.SessionRequest{Partitions: reads}, readChecks, &session, 4},
-		{"CreateTopicWithKeyHash", 54, create, on("new", "", samsa.OpCreate), createDenied, 0},
 		{"RemoveBroker", 55, &partition.RemoveBrokerRequest{Broker: 2}, on("", "", samsa.OpOperate), changeDenied, 0},
 		{"FinalizeUpgrade", 85, &upgrade.FinalizeRequest{}, on("", "", samsa.OpOperate), changeDenied, 0},
-		{"CreateTopicExtended", 56, create, on("new", "", samsa.OpCreate), createDenied, 0},
-		{"CreateTopicPlain", 33, create, on("new", "", samsa.OpCreate), createDenied, 0},
-		{"AlterTopicPlain", 45, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
 		{"ReplaceTopicConfig", 62, &partition.ReplaceTopicConfigRequest{Change: partition.ChangeTopic{Topic: rides.Topic}}, on("rides", "", samsa.OpAlter), changeDenied, 0},
-		{"AlterTopicExtended", 57, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
 		{"BrokerStatus", 58, &protocol.BrokerStatusRequest{}, on("", "", samsa.OpDescribe), &protocol.BrokerStatusResponse{Code: denied}, 0},
 		{"ReportBackup", 70, &protocol.BackupReport{Archive: "a"}, on("", "", samsa.OpOperate), &protocol.BackupResponse{Code: denied}, 0},
 		{"Resize", 59, &partition.ResizeRequest{Drain: 2}, on("", "", samsa.OpOperate), changeDenied, 0},
@@ -261,7 +256,7 @@ func forEachCase(t *testing.T, test func(*testing.T, *testBroker, authorizationC
 	}
 }
 
-var brokerOnlyKinds = map[string]transport.Kind{"EnableTransactions": 77, "MarkTransaction": 78, "ResolveTransaction": 79, "Envelope": 84, "CheckVerdict": 91}
+var brokerOnlyKinds = map[string]transport.Kind{"MarkTransaction": 78, "ResolveTransaction": 79, "Envelope": 84, "CheckVerdict": 91}
 
 func TestClientWithAllRightsCannotSendRequestsOfBrokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -50,12 +50,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.FindOtherReaders, authorizeOtherReaders, newReaderSearch(groups).handle).withResponseFilter(filterOtherReaders).withSecondCheck(),
 
 		newRoute(protocol.CreateTopic, authorizeCreateTopic, s.handleCreateTopic),
-		newRoute(protocol.CreateTopicPlain, authorizeCreateTopic, s.handleCreateTopic),
-		newRoute(protocol.CreateTopicWithKeyHash, authorizeCreateTopic, s.handleCreateTopic),
-		newRoute(protocol.CreateTopicExtended, authorizeCreateTopic, s.handleCreateTopic),
 		newControllerRoute(s, protocol.AlterTopic, authorizeAlterTopic),
-		newControllerRoute(s, protocol.AlterTopicPlain, authorizeAlterTopic),
-		newControllerRoute(s, protocol.AlterTopicExtended, authorizeAlterTopic),
 		newControllerRoute(s, protocol.ReplaceTopicConfig, authorizeReplaceTopicConfig),
 		newControllerRoute(s, protocol.AddPartitions, authorizeAddPartitions),
 		newControllerRoute(s, protocol.DeleteTopic, authorizeDeleteTopic),
@@ -84,7 +79,6 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.HoldCommits, authorizeHoldCommits, groups.holdCommits),
 
 		// Server.Handle refuses these from clients.
-		newControllerRoute(s, protocol.EnableTransactions, allowAnyone),
 		newRoute(protocol.MarkTransaction, allowAnyone, s.handleMarkTransaction),
 		newRoute(protocol.ResolveTransaction, allowAnyone, groups.ResolveTransaction),
 		newRoute(protocol.CheckVerdict, allowAnyone, groups.CheckVerdict),

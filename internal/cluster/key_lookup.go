@@ -36,14 +36,12 @@ type KeyResult struct {
 	LiveKeys int64 // the number of keys with a value, if the query has CountKeys
 }
 
-// HasIndex reports whether the cluster serves [KeyClient.LookUp], according to the client's metadata.
-// Apache Kafka does not, and reports level 1.
+// HasIndex reports whether the cluster serves [KeyClient.LookUp]. Apache Kafka does not.
 func (kc KeyClient) HasIndex() bool {
-	level := kc.router.MetadataLevel()
-	if hidden := testhook.KeyIndexHidden.Load(); hidden != nil && (*hidden)(kc.router.View.Cluster(), level) {
+	if hidden := testhook.KeyIndexHidden.Load(); hidden != nil && (*hidden)(kc.router.View.Cluster()) {
 		return false
 	}
-	return level >= partition.LevelOfKeyIndex
+	return !kc.router.IsKafka()
 }
 
 // LookUp reads a compacted partition by key. It waits for a leader, for the transactions below q.MinOffset and for

@@ -75,8 +75,8 @@ type Router struct {
 
 	acls atomic.Pointer[fetchedACLs] // only for a dialled client
 
-	withoutFetchSessions  olderBrokers
-	withoutSharedRequests olderBrokers
+	withoutFetchSessions  rejectingBrokers
+	withoutSharedRequests rejectingBrokers
 
 	usableIDs usableIDs   // see IsForeignID
 	servesApp atomic.Bool // see MarkApp

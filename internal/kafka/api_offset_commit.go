@@ -56,7 +56,7 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 	if len(commits) > 0 {
 		c.listener.encodeNegativeCommits(ctx, commits)
 		if offsets.MemberEpoch(req.Generation) <= offsets.NoMember {
-			c.listener.encodeResets(ctx, req.Group, commits)
+			c.listener.encodeResets(req.Group, commits)
 		}
 		for i, code := range c.listener.groups.Commit(ctx, req, commits) {
 			*results[i] = code
@@ -67,8 +67,8 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 
 // encodeResets adds the leader epoch to a tool's commits, in place. It leaves those with metadata
 // unchanged, because [decodeReset] could not restore them.
-func (l *Listener) encodeResets(ctx context.Context, group string, commits []offsets.PartitionCommit) {
-	for i, completed := range l.router.Groups().WithEpochs(ctx, group, commits) {
+func (l *Listener) encodeResets(group string, commits []offsets.PartitionCommit) {
+	for i, completed := range l.router.Groups().WithEpochs(group, commits) {
 		if commits[i].Metadata == "" {
 			commits[i] = completed
 		}

@@ -20,6 +20,8 @@ import (
 // The first argument of declareMethod is the kind. Kinds are part of the wire format: never change
 // one, and never reuse one for a different message. A broker that does not know a kind fails the
 // call with transport.ErrUnknownKind, and so does the adapter for Apache Kafka.
+//
+// The kinds 33, 45, 54, 56, 57 and 77 are retired.
 
 // Requests that any broker serves.
 var (
@@ -164,23 +166,12 @@ var (
 	CheckVerdict = declareMethod(91, "CheckVerdict", txn.DecodeVerdictRequest, txn.DecodeVerdictResponse)
 )
 
-// These kinds are for 0.9.0 only. It chooses among them by the settings of a topic, and sends EnableTransactions
-// below metadata level 8. Their numbers stay reserved afterwards.
-var (
-	CreateTopicPlain       = declareMethod(33, "CreateTopicPlain", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
-	CreateTopicWithKeyHash = declareMethod(54, "CreateTopicWithKeyHash", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
-	CreateTopicExtended    = declareMethod(56, "CreateTopicExtended", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
-	AlterTopicPlain        = declareMethod(45, "AlterTopicPlain", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
-	AlterTopicExtended     = declareMethod(57, "AlterTopicExtended", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
-	EnableTransactions     = declareMethod(77, "EnableTransactions", partition.DecodeEnableTransactionsRequest, partition.DecodeChangeResponse)
-)
-
 // Envelope carries a client request that a broker makes for a user whom it has authenticated, as in Kafka's
 // KIP-590. The receiver applies that user's ACLs. Frame.Data is that of the inner request or response.
 var Envelope = declareMethod(84, "Envelope", decodeEnvelopeRequest, decodeEnvelopeResponse)
 
 // ForBrokersOnly reports whether clients may not send frames of a kind.
 func ForBrokersOnly(k transport.Kind) bool {
-	return k < FirstClientKind || k == EnableTransactions.Kind || k == MarkTransaction.Kind || k == ResolveTransaction.Kind ||
-		k == CheckVerdict.Kind || k == Envelope.Kind
+	return k < FirstClientKind || k == MarkTransaction.Kind || k == ResolveTransaction.Kind || k == CheckVerdict.Kind ||
+		k == Envelope.Kind
 }

@@ -87,13 +87,9 @@ func (tx *Tx) join() {
 		return
 	}
 	req := txn.JoinRequest{Name: tx.name, Producer: tx.identity, Add: true, Participants: all[joined:]}
-	began := time.Now()
 	err := tx.t.retry(tx.ctx, func(ctx context.Context) (partition.Code, error) {
 		req.AgeMs = tx.age().Milliseconds()
 		resp, err := tx.t.cfg.Router.Transactions().JoinTransaction(ctx, req)
-		if resp.Code == partition.TransactionCompleting && time.Since(began) >= txn.MaxStall {
-			tx.abortEarly(errBehindMarkers, nil) // a coordinator of release 0.5.0 would wait for the timeout
-		}
 		return resp.Code, err
 	})
 	if err != nil {

@@ -130,7 +130,7 @@ func (tx *Tx) checkStall() {
 	case blocksReaders && stalledBy != partition.ID{} && router.Transactions().CoordinatorAvailable(tx.name):
 		topic, _ := router.View.TopicByID(stalledBy.Topic)
 		reason := fmt.Errorf("%s/%d was unavailable, and waiting for it would have blocked the readers of other partitions", topic.Config.Name, stalledBy.Partition)
-		tx.abortEarly(reason, tx.joins.written())
+		tx.abortEarly(reason)
 	}
 }
 
@@ -154,14 +154,14 @@ func (tx *Tx) describeStall() (cause string) {
 
 // abortEarly releases the readers, as the coordinator does at a timeout. The transaction keeps waiting for its
 // requests, so that a caller that retries does not fill the healthy partitions with aborted records.
-func (tx *Tx) abortEarly(reason error, unjoined *[]txn.Participant) {
+func (tx *Tx) abortEarly(reason error) {
 	w := &tx.stalls
 	w.mu.Lock()
 	first := w.reason == nil
 	w.reason = cmp.Or(w.reason, reason)
 	w.mu.Unlock()
 	if first { // after a failure, the end of the transaction or its timeout aborts it
-		_, _ = tx.t.requestAbort(tx.ctx, txn.EndRequest{Name: tx.name, Producer: tx.identity, Bump: true, Unjoined: unjoined})
+		_, _ = tx.t.requestAbort(tx.ctx, txn.EndRequest{Name: tx.name, Producer: tx.identity, Bump: true, Unjoined: tx.joins.written()})
 	}
 }
 

@@ -3,7 +3,6 @@ package delta
 import (
 	"bytes"
 
-	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -25,7 +24,7 @@ type Version struct {
 type Poll struct {
 	partition.MetadataRequest
 	Version Version
-	Release int32 // see upgrade.Release; 0 for a client that expects a plain image, which no broker serves
+	Release int32 // see upgrade.Release; 0 from a client that is too old to send it
 }
 
 // An Update is the response to a [Poll]. If Version is zero, it is a plain image.
@@ -78,7 +77,7 @@ func DecodePoll(b []byte) (Poll, error) {
 	err = wire.NewReader(b[metadataRequestSize:]).Rest(func(field int, r *wire.Reader) {
 		switch field {
 		case extensionField:
-			m.Version, m.Release = decodeVersion(r), upgrade.UnnamedRelease
+			m.Version = decodeVersion(r)
 		case releaseField:
 			m.Release = r.Int32()
 		}

@@ -5,8 +5,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/base/upgrade"
-	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/partition"
 )
@@ -61,13 +59,6 @@ func TestMessagesStayCompatible(t *testing.T) {
 	for _, u := range []Update{sampleCompleteUpdate(), samplePartialUpdate()} {
 		require.Equal(t, u, must(DecodeUpdate(encoded(&u))))
 	}
-}
-
-func TestPollWithoutAReleaseIsOfTheUnnamedOne(t *testing.T) {
-	var w wire.Writer
-	new(partition.MetadataRequest).Encode(&w)
-	w.Field(extensionField, new(Version).encode)
-	require.EqualValues(t, upgrade.UnnamedRelease, must(DecodePoll(w.Bytes())).Release)
 }
 
 func TestPlainMessagesOfTheKafkaAdapterAreCompatible(t *testing.T) {

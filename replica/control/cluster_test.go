@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -157,6 +158,7 @@ func testBroker(id partition.BrokerID, incarnation int) partition.Broker {
 }
 
 func (k *cluster) register(req RegisterRequest) any {
+	req.Release = upgrade.Release
 	return k.sendRequest(req)
 }
 

@@ -39,7 +39,7 @@ func (c *Controller) brokersBelowLevel(level int32) (old, silent []partition.Bro
 // levelUpgradeTime returns when the level rises to [partition.NewestLevel] by itself (rule C18). It is zero
 // if the level is there already, or a registered broker may not support it.
 func (c *Controller) levelUpgradeTime() (at time.Time) {
-	if level := c.table.Level(); level < partition.MinLevel || level >= partition.NewestLevel {
+	if level := c.table.Level(); level < c.minLevel || level >= partition.NewestLevel {
 		return time.Time{}
 	}
 	for _, b := range c.table.Brokers() {
@@ -65,7 +65,7 @@ func (c *Controller) isLevelUpgradeDue(now time.Time) bool {
 func (p *metadataPlan) raiseToMinLevel() {
 	c := p.controller
 	c.needsReevaluation = true
-	switch old, silent := c.brokersBelowLevel(partition.MinLevel); {
+	switch old, silent := c.brokersBelowLevel(c.minLevel); {
 	case len(c.table.Brokers()) == 0:
 		p.raiseMetadataLevel(partition.NewestLevel) // a new cluster has no release to roll back to
 	case len(old) > 0:
@@ -74,7 +74,7 @@ func (p *metadataPlan) raiseToMinLevel() {
 			return ok
 		})
 	case !slices.ContainsFunc(silent, c.mayBeServing):
-		p.raiseMetadataLevel(partition.MinLevel)
+		p.raiseMetadataLevel(c.minLevel)
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-const oldLevel, newLevel = partition.MinLevel, partition.NewestLevel
+// These tests treat the newest level as unreleased, even while it is partition.MinLevel.
+const oldLevel, newLevel = partition.NewestLevel - 1, partition.NewestLevel
 
 // newStoredCluster returns three unfenced brokers at the given level. Broker 1 has just become the controller.
 func newStoredCluster(t *testing.T, level int32) *cluster {
@@ -26,6 +27,7 @@ func newStoredCluster(t *testing.T, level int32) *cluster {
 	}
 	k.metadataOffset = k.table.Offset()
 	k.controller = New(Config{Voters: 3}, k.table)
+	k.controller.minLevel = oldLevel
 	k.stepController(Lead{Term: 1, Self: 1})
 	return k
 }
@@ -41,6 +43,7 @@ func newUpgradedCluster(t *testing.T) upgradedCluster {
 
 func (k upgradedCluster) failOver() {
 	k.controller = New(Config{Session: 1000 * time.Hour}, k.table)
+	k.controller.minLevel = oldLevel
 	k.stepController(Lead{})
 }
 
@@ -70,7 +73,7 @@ func TestFirstEntryOfNewClusterSetsTheNewestLevel(t *testing.T) {
 func TestLevelRisesToMinLevelOnceNoOlderBrokerMayServe(t *testing.T) {
 	for name, third := range map[string]func(*cluster){
 		"reports the level": func(k *cluster) { k.reportLevel(3, oldLevel) },
-		"registers again":   func(k *cluster) { k.sendRequest(RegisterRequest{Broker: testBroker(3, 2)}) },
+		"registers again":   func(k *cluster) { k.register(RegisterRequest{Broker: testBroker(3, 2)}) },
 		"times out":         func(k *cluster) { k.levelAfter(defaultSessionTimeout) },
 	} {
 		k := newStoredCluster(t, oldLevel-1)
@@ -108,7 +111,7 @@ func TestNewLevelRisesAWeekAfterTheLastUpgrade(t *testing.T) {
 	}{
 		"nothing happens":        {func(upgradedCluster) {}, 2 * day},
 		"controller changes":     {func(k upgradedCluster) { k.failOver(); k.reportAges(5*day, 4*day, 6*day) }, 3 * day},
-		"broker forgets its age": {func(k upgradedCluster) { k.sendRequest(RegisterRequest{Broker: testBroker(1, 2000)}); k.reportAges(0) }, 2 * day},
+		"broker forgets its age": {func(k upgradedCluster) { k.register(RegisterRequest{Broker: testBroker(1, 2000)}); k.reportAges(0) }, 2 * day},
 		"broker is rolled back":  {func(k upgradedCluster) { k.reportLevel(1, oldLevel); k.reportAges(0) }, 7 * day},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -159,7 +162,7 @@ func TestOnlyAdjacentReleasesRegister(t *testing.T) {
 	for release, want := range map[int32]partition.Code{
 		upgrade.Release - 2: partition.Unsupported,
 		upgrade.Release - 1: partition.OK,
-		0:                   partition.OK, // 0.9.0 sends no number
+		0:                   partition.Unsupported, // too old to send a number
 		upgrade.Release + 1: partition.OK,
 		upgrade.Release + 2: partition.Unsupported,
 	} {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -57,7 +58,7 @@ func (w *randomCluster) registerOrHeartbeat(p *brokerProcess) {
 	switch {
 	case !p.up:
 	case p.epoch == 0:
-		w.send(w.newRequestInput(RegisterRequest{Broker: p.Broker, PrevEpoch: p.cleanShutdownEpoch, Suspect: p.possiblyIncompletePartitions}))
+		w.send(w.newRequestInput(RegisterRequest{Release: upgrade.Release, Broker: p.Broker, PrevEpoch: p.cleanShutdownEpoch, Suspect: p.possiblyIncompletePartitions}))
 	default:
 		applied := w.table.Offset() - log.Offset(w.rng.IntN(2))
 		w.send(w.newRequestInput(HeartbeatRequest{Broker: p.ID, Epoch: p.epoch, Applied: applied, WantFence: !w.faultsStopped && w.withProbability(2), WantStop: p.wantsShutdown, Full: p.diskFull}))

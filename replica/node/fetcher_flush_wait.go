@@ -111,7 +111,7 @@ func (f *fetcher) flushWaitOf(r *fetchRound) *flushWait {
 	switch {
 	case r.plan.Lane == replica.Full:
 		return &f.flushWait
-	case r.plan.Lane == replica.Incremental && r.resp.DeferInSession:
+	case r.plan.Lane == replica.Incremental && r.plan.Request.DeferInSession:
 		return &f.sessionFlushWait
 	default:
 		return nil

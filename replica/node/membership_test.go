@@ -7,6 +7,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
@@ -18,7 +19,7 @@ func TestBrokerStopsWhenAnotherRegistersWithSameID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.node(1)
-		req := control.RegisterRequest{Broker: partition.Broker{
+		req := control.RegisterRequest{Release: upgrade.Release, Broker: partition.Broker{
 			ID: 1, Addr: brokerAddr(1), Directory: n.Directory(), Incarnation: partition.UUID{9, 9},
 		}}
 		w := wire.NewWriter(nil)

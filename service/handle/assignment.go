@@ -115,8 +115,8 @@ func (a *assignment) takeOver(pos samsa.Position, existing []string) *partitionS
 	switch {
 	case a.requeuer.isRequeueTopic(pos.Topic) && a.requeuer.wouldSkipRequeuedDeadLetters(pos):
 		// Finished dead letters are deleted, so the log starts at the first unfinished one. The
-		// position is committed for the sake of members from earlier releases, which would
-		// otherwise apply Start.
+		// position is committed, so that it replaces a reset or a rename's mark, and the group's lag
+		// includes the letters.
 		if a.consumer.Seek(pos.TopicPartition, 0) != nil { // Seek fails only if the partition is being lost
 			return nil
 		}

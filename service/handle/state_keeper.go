@@ -155,15 +155,12 @@ func (k *stateKeeper) describeMembers(ctx context.Context) (unable []string, err
 func (k *stateKeeper) run(ctx context.Context) {
 	var loads sync.WaitGroup
 	defer loads.Wait()
-	switchCtx, cancelSwitch := context.WithCancel(ctx)
-	defer cancelSwitch()
-	loads.Go(func() { k.rejoinOnceIndexed(switchCtx) })
 	router, backoff := unexported.Router(k.client), minStateBackoff
 	var retry <-chan time.Time
 	for k.readCtx.Err() == nil {
 		_, changed := router.View.Changed()
 		if !k.layout.isCurrent(router) {
-			k.abort(fmt.Errorf("%w: the topics of the state, or the metadata level, have changed", errRejoin))
+			k.abort(fmt.Errorf("%w: the topics of the state have changed", errRejoin))
 			return
 		}
 		select {
@@ -190,17 +187,6 @@ func (k *stateKeeper) run(ctx context.Context) {
 	}
 }
 
-// rejoinOnceIndexed moves a member that has loaded its keys to the brokers' index, after an upgrade. It keeps
-// working while they build that. It is for 0.9.0 only; see partition.LevelOfKeyIndex.
-func (k *stateKeeper) rejoinOnceIndexed(ctx context.Context) {
-	if k.layout.Indexed {
-		return
-	}
-	if k.layout.AwaitIndex(ctx); ctx.Err() == nil && unexported.Router(k.client).Keys().HasIndex() {
-		k.abort(fmt.Errorf("%w: the brokers now serve lookups by key", errRejoin))
-	}
-}
-
 // admit checks that the group can keep state, and then starts to load the new home partitions.
 func (k *stateKeeper) admit(ctx context.Context, loads *sync.WaitGroup) error {
 	k.mu.Lock()
@@ -210,7 +196,7 @@ func (k *stateKeeper) admit(ctx context.Context, loads *sync.WaitGroup) error {
 		return nil
 	}
 	err := k.checkMembers(ctx)
-	if err == nil { // not before, because the first transaction raises the metadata level
+	if err == nil {
 		err = k.outputCommitter.awaitTransactor(ctx)
 	}
 	k.mu.Lock()

@@ -48,7 +48,7 @@ func (l *stateLayout) isCurrent(router *cluster.Router) bool {
 		now, _ := router.View.TopicByID(t.ID)
 		return len(now.Partitions) == len(t.Partitions)
 	}
-	return l.Check() == nil && unchanged(l.InputTopic()) && unchanged(l.forward) && (!l.Indexed || router.Keys().HasIndex())
+	return l.Check() == nil && unchanged(l.InputTopic()) && unchanged(l.forward)
 }
 
 // homeOf returns the partition of the input whose keys may be handled in tp, if there is one.

@@ -191,7 +191,7 @@ func (c *collector) noteRunningJobs(ctx context.Context, g samsa.GroupInfo, back
 	if err != nil {
 		return err
 	}
-	if resp.Code == partition.Unsupported || resp.Code == partition.Denied { // the coordinator runs 0.5.0
+	if resp.Code == partition.Unsupported { // Apache Kafka does not report locks
 		return nil
 	}
 	active := make(map[samsa.TopicPartition]bool)

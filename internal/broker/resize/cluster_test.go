@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -109,7 +110,7 @@ func (m *model) heartbeat(id partition.BrokerID) {
 // start starts those of the brokers that are not running.
 func (m *model) start(brokers ...partition.BrokerID) {
 	for _, id := range without(brokers, filter(brokers, m.cluster().isActive)) {
-		m.send(control.RegisterRequest{Broker: partition.Broker{
+		m.send(control.RegisterRequest{Release: upgrade.Release, Broker: partition.Broker{
 			ID: id, Addr: fmt.Sprint(id), Rack: m.racks[id], VoterOnly: slices.Contains(m.voterOnly, id),
 			Directory: partition.UUID{byte(id)}, Incarnation: m.uuid(),
 		}})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
@@ -43,7 +44,7 @@ func (m *lossModel) startAll() {
 }
 
 func (m *lossModel) startWithEmptyDisk(id partition.BrokerID) {
-	m.send(control.RegisterRequest{Broker: partition.Broker{ID: id, Addr: fmt.Sprint(id), Rack: m.racks[id], Directory: m.uuid(), Incarnation: m.uuid()}})
+	m.send(control.RegisterRequest{Release: upgrade.Release, Broker: partition.Broker{ID: id, Addr: fmt.Sprint(id), Rack: m.racks[id], Directory: m.uuid(), Incarnation: m.uuid()}})
 	m.heartbeat(id)
 }
 

@@ -228,24 +228,19 @@ func holdCommits(f *fixture) {
 }
 
 func raiseLevel(f *fixture) {
-	call(f, protocol.EnableTransactions, partition.EnableTransactionsRequest{Seen: f.seen()})
 	call(f, protocol.FinalizeUpgrade, upgrade.FinalizeRequest{Seen: int64(f.seen())})
 }
 
-func topicLife(create *protocol.Method[partition.CreateTopicRequest, partition.CreateTopicResponse]) func(*fixture) {
-	return func(f *fixture) {
-		cfg := samsa.TopicConfig{Name: f.newName(), Replicas: 2}
-		id := call(f, create, partition.CreateTopicRequest{Config: cfg}).Topic
-		call(f, protocol.AddPartitions, partition.AddPartitionsRequest{Seen: f.seen(), Topic: id, Total: 2})
-		call(f, protocol.DeleteTopic, partition.DeleteTopicRequest{Seen: f.seen(), Topic: id})
-	}
+func topicLife(f *fixture) {
+	cfg := samsa.TopicConfig{Name: f.newName(), Replicas: 2}
+	id := call(f, protocol.CreateTopic, partition.CreateTopicRequest{Config: cfg}).Topic
+	call(f, protocol.AddPartitions, partition.AddPartitionsRequest{Seen: f.seen(), Topic: id, Total: 2})
+	call(f, protocol.DeleteTopic, partition.DeleteTopicRequest{Seen: f.seen(), Topic: id})
 }
 
-func alterTopic(alter *protocol.Method[partition.AlterTopicRequest, partition.ChangeResponse]) func(*fixture) {
-	return func(f *fixture) {
-		cfg := samsa.TopicConfig{Retention: time.Duration(f.next()) * time.Minute}
-		call(f, alter, partition.AlterTopicRequest{Seen: f.seen(), Topic: f.queue.Topic, Config: cfg})
-	}
+func alterTopic(f *fixture) {
+	cfg := samsa.TopicConfig{Retention: time.Duration(f.next()) * time.Minute}
+	call(f, protocol.AlterTopic, partition.AlterTopicRequest{Seen: f.seen(), Topic: f.queue.Topic, Config: cfg})
 }
 
 func replaceTopicConfig(f *fixture) {

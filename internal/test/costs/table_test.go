@@ -1,7 +1,5 @@
 package costs
 
-import "github.com/samsalog/samsa/internal/protocol"
-
 // These requests ask for all the objects.
 const (
 	listsAll     = "the response lists them"
@@ -201,18 +199,12 @@ var samsaRows = []row{
 	{"samsa.MarkTransaction", abortTransaction, nil},
 	{"samsa.AbortTransaction", abortTransaction, nil},
 	{"samsa.HoldCommits", holdCommits, nil},
-	{"samsa.EnableTransactions at the latest level", raiseLevel, nil},
 	{"samsa.FinalizeUpgrade at the latest level", raiseLevel, nil},
 
-	{"samsa.CreateTopic", topicLife(protocol.CreateTopic), topicCreation},
-	{"samsa.CreateTopicWithKeyHash", topicLife(protocol.CreateTopicWithKeyHash), topicCreation},
-	{"samsa.CreateTopicExtended", topicLife(protocol.CreateTopicExtended), topicCreation},
-	{"samsa.CreateTopicPlain", topicLife(protocol.CreateTopicPlain), topicCreation},
-	{"samsa.AddPartitions", topicLife(protocol.CreateTopic), topicCreation},
-	{"samsa.DeleteTopic", topicLife(protocol.CreateTopic), metadataChange},
-	{"samsa.AlterTopic", alterTopic(protocol.AlterTopic), metadataChange},
-	{"samsa.AlterTopicExtended", alterTopic(protocol.AlterTopicExtended), metadataChange},
-	{"samsa.AlterTopicPlain", alterTopic(protocol.AlterTopicPlain), metadataChange},
+	{"samsa.CreateTopic", topicLife, topicCreation},
+	{"samsa.AddPartitions", topicLife, topicCreation},
+	{"samsa.DeleteTopic", topicLife, metadataChange},
+	{"samsa.AlterTopic", alterTopic, metadataChange},
 	{"samsa.ReplaceTopicConfig", replaceTopicConfig, unreadTopicChange},
 	{"samsa.DescribeACLs", samsaACLs, nil},
 	{"samsa.ChangeACLs", samsaACLs, aclChange},

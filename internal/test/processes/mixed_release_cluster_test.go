@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	previousRelease = "cd7febd7" // 0.9.0, the only one that may run beside this release
-	olderRelease    = "c35e3280" // its newest metadata level is 13
+	previousRelease = "d60351f9" // 0.10.0, the only one that may run beside this release
+	olderRelease    = "cd7febd7" // 0.9.0, whose newest metadata level is 14
 )
 
 // mustRun runs a program in dir and returns its standard output. It fails the test if the program
@@ -90,7 +90,7 @@ func startMixedReleaseCluster(t *testing.T, voters int, programs []string) *mixe
 func startOlderCluster(t *testing.T, voters int) (_ *mixedReleaseCluster, program string) {
 	program = buildWithRelease(t, olderRelease, "probe")
 	c := startBrokers(t, voters, []string{program, program, program})
-	for _, event := range []string{"level raised level=13", "unfenced broker=1", "unfenced broker=2", "unfenced broker=3"} {
+	for _, event := range []string{"level raised level=14", "unfenced broker=1", "unfenced broker=2", "unfenced broker=3"} {
 		c.await(event, func() bool { return len(c.logsContaining(event)) > 0 })
 	}
 	return c, program

@@ -40,7 +40,9 @@ func (p releaseBinaries) testWaitForDeadBroker(t *testing.T) {
 	c.restart(1, p.old, c.shutDownBroker) // the controller forgets what broker 3 has reported
 	c.shutDownBroker(2)
 	c.startBroker(2, p.new)
-	c.await("the remedy", func() bool { return len(c.logsContaining(`fenced=[3] remedy="start those brokers`)) > 0 })
+	c.await("the remedy", func() bool {
+		return len(c.logsContaining("broker 3 has not reported its release; start or remove it")) > 0
+	})
 	require.Zero(t, c.brokerEpoch(2))
 	c.startBroker(3, p.old)
 	c.awaitRejoin(2, 0)
@@ -52,7 +54,7 @@ func (p releaseBinaries) testCannotBeSkipped(t *testing.T) {
 	c, older := startOlderCluster(t, 3)
 	c.runApplication(older)
 	c.shutDownBroker(3)
-	c.requireStartFailsUnmodified(3, p.new, "upgrade the cluster to 0.9.0 first")
+	c.requireStartFailsUnmodified(3, p.new, "upgrade the cluster to 0.10.0 first")
 	c.startBroker(3, older)
 	c.await("broker 3 to return", func() bool { return len(c.logsContaining("unfenced broker=3")) > 1 })
 	c.shutDownBroker(1) // so that the cluster needs broker 3

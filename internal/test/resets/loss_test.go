@@ -197,23 +197,15 @@ func TestResetShowsNoMetadata(t *testing.T) {
 	})
 }
 
-// Release 0.9.0 recognizes a reset only if it has neither an epoch nor metadata.
-func TestResetHasNoEpochOnlyIfItOverridesAHandover(t *testing.T) {
-	bare := offsets.Commit{Offset: 10, Epoch: log.NoEpoch}
+func TestResetHasAnEpochEvenIfItOverridesAHandover(t *testing.T) {
 	for _, groups := range [][2]string{{"work", "work.inputs"}, {"work.inputs", "work"}} {
 		own, other := groups[0], groups[1]
 		run(t, func(f *fixture) {
 			require.NoError(f, f.client.CreateTopic(f.Context(), samsa.TopicConfig{Name: topics.InboxTopic("work"), Replicas: 2}))
-			f.reset(own)
-			require.Equal(f, offsets.ResetMetadata, f.stored(own).Metadata)
-
 			f.commit(other, samsa.Position{Offset: 3})
 			f.reset(own)
-			require.Equal(f, bare, f.stored(own))
-
-			f.commit(other, samsa.Position{Offset: 3, Metadata: "samsa-retired:"})
-			f.reset(own)
 			require.Equal(f, offsets.ResetMetadata, f.stored(own).Metadata)
+			require.NotEqual(f, log.NoEpoch, f.stored(own).Epoch)
 		})
 	}
 }

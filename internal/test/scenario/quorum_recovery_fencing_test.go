@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
@@ -140,7 +141,7 @@ func TestRecoveredClusterRejectsRegistrationFromPredecessor(t *testing.T) {
 		defer link.Close()
 		register := func(cluster partition.UUID) partition.Code {
 			var w wire.Writer
-			req := control.RegisterRequest{Broker: partition.Broker{ID: 2, Directory: partition.UUID{1}, Incarnation: partition.UUID{1}}, Cluster: cluster}
+			req := control.RegisterRequest{Release: upgrade.Release, Broker: partition.Broker{ID: 2, Directory: partition.UUID{1}, Incarnation: partition.UUID{1}}, Cluster: cluster}
 			req.Encode(&w)
 			got, err := link.Call(c.ctx, "1", transport.Frame{Kind: transport.Kind(node.KindRegister), Head: w.Bytes()})
 			require.NoError(t, err)

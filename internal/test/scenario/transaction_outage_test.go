@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,14 +14,9 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/txn"
-	"github.com/samsalog/samsa/internal/base/sleep"
-	"github.com/samsalog/samsa/internal/base/wire"
-	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
-	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
-	"github.com/samsalog/samsa/transport"
 )
 
 // longestStall allows for a leader's question about the transaction.
@@ -389,37 +383,6 @@ func TestVerySlowPartitionAbortsOneTransactionAtMost(t *testing.T) {
 		}
 		require.LessOrEqual(f, len(failures), 1, failures)
 	})
-}
-
-// A coordinator of release 0.5.0 refuses each Join, and each End that names partitions, while it lacks old markers.
-func TestOwnerAbortsBehindOldMarkersWithoutHelpFromTheCoordinator(t *testing.T) {
-	for _, result := range []error{nil, errChangedMind} {
-		withTransactions(t, func(f *transactionFixture) {
-			var refuse interceptor = func(ctx context.Context, frame transport.Frame, call func() (transport.Frame, error)) (transport.Frame, error) {
-				var resp interface{ Encode(*wire.Writer) }
-				switch end, _ := txn.DecodeEndRequest(frame.Head); {
-				case frame.Kind == protocol.JoinTransaction.Kind:
-					resp = &txn.JoinResponse{Code: partition.TransactionCompleting}
-				case frame.Kind == protocol.EndTransaction.Kind && end.Unjoined != nil && f.isCurrent(end.Producer):
-					resp = &txn.EndResponse{Code: partition.TransactionCompleting}
-				default:
-					return call()
-				}
-				if !sleep.For(ctx, txn.MaxWait) {
-					return transport.Frame{}, ctx.Err()
-				}
-				w := wire.NewWriter(nil)
-				resp.Encode(w)
-				return transport.Frame{Kind: frame.Kind, Head: w.Bytes()}, nil
-			}
-			f.intercept.Store(&refuse)
-			began := time.Now()
-			err := f.transactor(samsa.TransactorConfig{Timeout: time.Hour}).Do(f.ctx, sendUnjoined("1", func() error { return result }))
-			require.ErrorIs(f.t, err, cmp.Or(result, samsa.ErrAborted))
-			require.LessOrEqual(f.t, time.Since(began), longestStall+txn.MaxWait)
-			f.requireReadableWithin(2*txn.UnjoinedCheckInterval, "")
-		})
-	}
 }
 
 // isCurrent reports whether the only transactional ID has an identity.

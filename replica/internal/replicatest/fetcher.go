@@ -219,7 +219,7 @@ func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchR
 	f.runSchedulerActions(actions)
 	if r.Lane == replica.Incremental {
 		f.p.w.checker.counts.Cold++
-		if got.resp.DeferInSession {
+		if r.Request.DeferInSession {
 			f.p.w.checker.counts.Deferring++
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
@@ -59,7 +60,7 @@ func (p *brokerProcess) sendToController(label string, timeout time.Duration, re
 }
 
 func (p *brokerProcess) registerBroker() {
-	req := control.RegisterRequest{Broker: p.self(), PrevEpoch: p.dir.CleanEpoch(), Suspect: p.dir.Suspects()}
+	req := control.RegisterRequest{Broker: p.self(), PrevEpoch: p.dir.CleanEpoch(), Suspect: p.dir.Suspects(), Release: upgrade.Release}
 	sentAt := p.w.now
 	p.registerOrHeartbeatCall = p.sendToController("register", requestTimeout, req, func(v any, err error) {
 		resp, ok := v.(control.RegisterResponse)

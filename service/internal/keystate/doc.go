@@ -29,8 +29,7 @@
 //	V7  A reader finds a key's home from the partition count of the claim, and uses that claim only for the
 //	    topics that it names. Otherwise it asks all partitions.
 //
-// On Apache Kafka and below [partition.LevelOfKeyIndex], owners and readers scan a partition instead, and keep
-// the offset of each key.
+// On Apache Kafka, owners and readers scan a partition instead, and keep the offset of each key.
 //
 // store.go and store_index.go hold an owner's memory, and read.go does its I/O. reader.go serves other
 // readers. limit.go enforces the limit on keys, and adopt.go takes over a state topic that a reader has

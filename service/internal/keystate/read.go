@@ -9,7 +9,6 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/chans"
-	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -19,8 +18,6 @@ import (
 
 // ErrStale means that a store no longer matches its topic, and must be loaded again.
 var ErrStale = errors.New("the state topic has lost records, or was changed by another writer")
-
-const fullDiskRetryDelay = 10 * time.Second
 
 // Load returns a new store for a partition. The caller must have fetched the group's commit for that
 // partition of the input: the former owner's last transaction is then decided, or can only abort. The
@@ -52,21 +49,6 @@ func (b *Binding) Load(ctx context.Context, producer *samsa.Producer, cache *Cac
 	}
 	s.finishLoad()
 	return s, nil
-}
-
-// AwaitIndex returns once the leaders of all home partitions have an index by key, or cannot be asked for it.
-func (b *Binding) AwaitIndex(ctx context.Context) {
-	if b.router.WaitUntil(ctx, b.router.Keys().HasIndex) != nil {
-		return
-	}
-	for p := 0; p < b.Partitions; {
-		switch _, err := b.lookUp(ctx, samsa.PartitionID(p), cluster.KeyQuery{CountKeys: true}); {
-		case err == nil:
-			p++
-		case !errors.Is(err, partition.DiskFull), !sleep.For(ctx, fullDiskRetryDelay):
-			return
-		}
-	}
 }
 
 // scan visits the committed records of a partition below end, or all of them if end is -1.

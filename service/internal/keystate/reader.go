@@ -189,7 +189,6 @@ func (r *Reader) readPartition(ctx context.Context, b *Binding, p samsa.Partitio
 	if !b.Indexed {
 		return r.scans.read(ctx, b, p, key)
 	}
-	r.scans.dropAll()
 	query := cluster.KeyQuery{Keys: [][]byte{[]byte(key)}, MinOffset: cluster.HighWatermark, SkipUndecided: true}
 	result, err := b.lookUp(ctx, p, query)
 	if err != nil {

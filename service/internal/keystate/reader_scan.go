@@ -43,20 +43,14 @@ func (s *partitionScans) keys() int64 {
 	return keys
 }
 
-func (s *partitionScans) dropAll() {
+func (s *partitionScans) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.closed = true
 	for _, scan := range s.byPartition {
 		scan.release()
 	}
 	clear(s.byPartition)
-}
-
-func (s *partitionScans) close() {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	s.dropAll()
 }
 
 // read returns the latest record of a key, unless that is a tombstone.

@@ -135,7 +135,7 @@ func TestReaderForgetsAKeyWhoseTombstoneItHasMissed(t *testing.T) {
 
 func TestReaderWithoutIndexReleasesKeysWhoseTombstonesHaveExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newReaderFixture(t, statetest.OldClusterDir(t))
+		f := newReaderFixture(t, statetest.UnindexedClusterDir(t))
 		settings := samsa.TopicConfig{Name: "totals", MaxCompactionLag: time.Minute, TombstoneRetention: time.Minute}
 		require.NoError(t, f.client.AlterTopic(t.Context(), settings))
 		f.write([]byte("1"), readerKeys...)
@@ -149,7 +149,7 @@ func TestReaderWithoutIndexReleasesKeysWhoseTombstonesHaveExpired(t *testing.T) 
 
 func TestReaderWithoutIndexKeepsItsScanAfterOneMissedTombstone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newReaderFixture(t, statetest.OldClusterDir(t))
+		f := newReaderFixture(t, statetest.UnindexedClusterDir(t))
 		for i := range 60 {
 			f.write([]byte("1"), fmt.Sprint(i))
 		}
@@ -185,9 +185,9 @@ func TestReaderDoesNotSerializeConcurrentReads(t *testing.T) {
 	})
 }
 
-func TestReaderWithoutIndexKeepsOnlyOffsetsUntilTheUpgrade(t *testing.T) {
+func TestReaderWithoutIndexKeepsOnlyOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newReaderFixture(t, statetest.OldClusterDir(t))
+		f := newReaderFixture(t, statetest.UnindexedClusterDir(t))
 		keys, value := make([]string, 200), make([]byte, 300)
 		for i := range keys {
 			keys[i] = fmt.Sprint(i)
@@ -199,12 +199,6 @@ func TestReaderWithoutIndexKeepsOnlyOffsetsUntilTheUpgrade(t *testing.T) {
 		for _, scan := range f.reader.scans.byPartition {
 			require.Empty(t, scan.store.entries)
 		}
-
-		inProcess := keysInProcess.Load()
-		require.NoError(t, f.client.FinalizeUpgrade(t.Context()))
-		f.requireValue(value, keys[:20]...)
-		require.Zero(t, limit.Report().Used)
-		require.EqualValues(t, len(keys), inProcess-keysInProcess.Load())
 	})
 }
 

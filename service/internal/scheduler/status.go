@@ -11,10 +11,7 @@ import (
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
-var (
-	errNoStatus         = fmt.Errorf("%w, or its outcome has expired or was not reported", ErrUnknownJob)
-	errOwnerLacksStatus = fmt.Errorf("%w: an App of an earlier release delivers the topic's jobs; upgrade all Apps of the cluster", samsa.ErrUnsupported)
-)
+var errNoStatus = fmt.Errorf("%w, or its outcome has expired or was not reported", ErrUnknownJob)
 
 // Status returns the status of a job. It asks the owner, so it reflects all commands that were stored before the
 // call. Instead of [jobtable.StatusUnknown], it returns [ErrUnknownJob].
@@ -56,8 +53,6 @@ func (s *Service) query(ctx context.Context, topic, id string, f *follower) (job
 	switch {
 	case err != nil:
 		return 0, err
-	case resp.result.Outcome != jobtable.Done:
-		return 0, errOwnerLacksStatus
 	case resp.status == jobtable.StatusUnknown:
 		return 0, errNoStatus
 	case resp.status.IsFinal() || f == nil:

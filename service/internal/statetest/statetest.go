@@ -14,24 +14,23 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/partition"
 )
 
-// oldBroker is the directory of a new cluster with one broker at metadata level 12, from the start of a synctest
-// bubble.
+// unindexedBroker is the directory of a new cluster with one broker, from the start of a synctest bubble. It
+// gives the cluster a known ID, so that the other clusters of the process keep their index.
 //
 //go:embed testdata/level-12.zip
-var oldBroker []byte
+var unindexedBroker []byte
 
-// WriteOldBroker writes the directory of broker 1 at "broker-1", without topics. Its clients do not use the
-// index for a week, unless the upgrade is finalized.
-func WriteOldBroker(t testing.TB, disk log.FS, dir string) {
-	archive, err := zip.NewReader(bytes.NewReader(oldBroker), int64(len(oldBroker)))
+// WriteUnindexedBroker writes the directory of broker 1 at "broker-1", without topics. Its clients do not
+// use the index.
+func WriteUnindexedBroker(t testing.TB, disk log.FS, dir string) {
+	archive, err := zip.NewReader(bytes.NewReader(unindexedBroker), int64(len(unindexedBroker)))
 	require.NoError(t, err)
 	quorumState, err := fs.ReadFile(archive, "__cluster/quorum-state") // has the cluster's ID
 	require.NoError(t, err)
-	testhook.KeyIndexHidden.Store(new(func(cluster [16]byte, level int32) bool {
-		return level < partition.NewestLevel && bytes.Contains(quorumState, cluster[:])
+	testhook.KeyIndexHidden.Store(new(func(cluster [16]byte) bool {
+		return bytes.Contains(quorumState, cluster[:])
 	}))
 	for _, file := range archive.File {
 		content, err := fs.ReadFile(archive, file.Name)
@@ -46,20 +45,20 @@ func WriteOldBroker(t testing.TB, disk log.FS, dir string) {
 	}
 }
 
-// OldClusterDir returns a samsatest.Config.Dir with the broker of [WriteOldBroker].
-func OldClusterDir(t testing.TB) string {
+// UnindexedClusterDir returns a samsatest.Config.Dir with the broker of [WriteUnindexedBroker].
+func UnindexedClusterDir(t testing.TB) string {
 	dir := t.TempDir()
-	WriteOldBroker(t, log.OS(), filepath.Join(dir, "1"))
+	WriteUnindexedBroker(t, log.OS(), filepath.Join(dir, "1"))
 	return dir
 }
 
 // WithAndWithoutIndex runs a test in two synctest bubbles. dir is the samsatest.Config.Dir for one broker: first
-// empty, for a new cluster, and then that of [OldClusterDir].
+// empty, for a new cluster, and then that of [UnindexedClusterDir].
 func WithAndWithoutIndex(t *testing.T, test func(t *testing.T, dir string)) {
 	t.Run("with index", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { test(t, "") })
 	})
 	t.Run("without index", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { test(t, OldClusterDir(t)) })
+		synctest.Test(t, func(t *testing.T) { test(t, UnindexedClusterDir(t)) })
 	})
 }

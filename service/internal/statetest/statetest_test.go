@@ -10,11 +10,9 @@ import (
 )
 
 // Otherwise the tests of Kafka's path would silently use the index.
-func TestOnlyTheOldClusterHidesItsIndexUntilItIsFinalized(t *testing.T) {
+func TestOnlyTheUnindexedClusterHidesItsIndex(t *testing.T) {
 	WithAndWithoutIndex(t, func(t *testing.T, dir string) {
 		client := samsatest.SetupConfig(t, samsatest.Config{Dir: dir}).Client()
 		require.Equal(t, dir == "", unexported.Router(client).Keys().HasIndex())
-		require.NoError(t, client.FinalizeUpgrade(t.Context()))
-		require.True(t, unexported.Router(client).Keys().HasIndex())
 	})
 }

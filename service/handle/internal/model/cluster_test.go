@@ -31,14 +31,14 @@ const sessionTimeout = 6 * time.Second
 
 // A topology describes the brokers of a cluster.
 type topology struct {
-	brokers int
-	old     bool // the metadata level is too low for the index by key
+	brokers   int
+	unindexed bool // clients act as on Apache Kafka, which has no index by key
 }
 
 var (
-	oneBroker    = topology{brokers: 1}
-	oneOldBroker = topology{brokers: 1, old: true}
-	threeBrokers = topology{brokers: 3}
+	oneBroker       = topology{brokers: 1}
+	unindexedBroker = topology{brokers: 1, unindexed: true}
+	threeBrokers    = topology{brokers: 3}
 )
 
 // A machine runs one broker.
@@ -73,8 +73,8 @@ func withClusterOf(t *testing.T, brokers topology, partitions int, test func(*cl
 		c := &cluster{t: t, network: transport.NewNetwork()}
 		for id := range samsa.BrokerID(brokers.brokers) {
 			files := log.NewMemFS()
-			if brokers.old {
-				statetest.WriteOldBroker(t, files, "samsa")
+			if brokers.unindexed {
+				statetest.WriteUnindexedBroker(t, files, "samsa")
 			}
 			c.machines = append(c.machines, &machine{Voter: samsa.Voter{ID: id + 1, Addr: fmt.Sprint("broker-", id+1)}, disk: logtest.NewDisk(files)})
 		}

@@ -170,41 +170,6 @@ func TestOwnerLooksUpTheKeysOfAPollTogether(t *testing.T) {
 	})
 }
 
-func TestOwnerSwitchesToTheIndexAfterAnUpgrade(t *testing.T) {
-	setCacheBytes(t, 0)
-	withClusterOf(t, oneOldBroker, 1, func(c *cluster) {
-		var lookups atomic.Int32
-		built, finishBuild := context.WithCancel(c.t.Context())
-		defer finishBuild()
-		c.startTally(func(ctx context.Context, kind transport.Kind, call request) (transport.Frame, error) {
-			if kind == protocol.LookUpKeys.Kind {
-				select {
-				case <-built.Done():
-					lookups.Add(1)
-				case <-ctx.Done():
-				}
-			}
-			return call(ctx)
-		})
-		for range 5 {
-			c.count("a", "")
-		}
-		require.NoError(c.t, c.broker.Client().FinalizeUpgrade(c.t.Context()))
-		for range 5 {
-			c.count("a", "")
-		}
-		c.requireTally("exact", "a", 10) // while the index is being built
-		finishBuild()
-		time.Sleep(time.Minute)
-		lookups.Store(0)
-		for range 5 {
-			c.count("a", "")
-		}
-		require.Positive(c.t, lookups.Load())
-		c.requireTally("exact", "a", 15)
-	})
-}
-
 func TestReaderTakesOneRequestPerKey(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		c.startTally(nil)

@@ -16,7 +16,7 @@ import (
 )
 
 func TestStateIsNotLoadedFromStaleLeader(t *testing.T) {
-	withClusterOf(t, oneOldBroker, 1, func(c *cluster) {
+	withClusterOf(t, unindexedBroker, 1, func(c *cluster) {
 		totals := samsa.JSON[int]("totals")
 		handleOne := func(intercept interceptor) {
 			m := c.start(intercept, func(ctx context.Context, client *samsa.Client, cfg handle.Config) error {

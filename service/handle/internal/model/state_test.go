@@ -28,7 +28,7 @@ var histories = samsa.JSON[[]int]("histories")
 func TestStateModel(t *testing.T) {
 	sample.Seeds(t, 0, sample.Of(20), func(t *testing.T, seed uint64) {
 		setCacheBytes(t, []int{1500, 0, 4000, 2500, 1 << 20}[seed%5])
-		withClusterOf(t, []topology{oneBroker, threeBrokers, oneBroker, oneOldBroker}[seed%4], 3-int(seed%3), func(c *cluster) {
+		withClusterOf(t, []topology{oneBroker, threeBrokers, oneBroker, unindexedBroker}[seed%4], 3-int(seed%3), func(c *cluster) {
 			(&model{cluster: c, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), hasState: true}).runWithState()
 		})
 	})
