@@ -88,7 +88,7 @@ func (f *appFixture) requireGet(path string, status int, text string) {
 // storedSettings uses a topic, and returns its stored settings.
 func (f *appFixture) storedSettings(topic Topic[string]) samsa.TopicConfig {
 	f.t.Helper()
-	require.NoError(f.t, topic.ensure(f.t.Context(), f.App, usedToSend))
+	require.NoError(f.t, f.ensureForUse(f.t.Context(), topic.declaration(), usedToSend))
 	info, err := f.Client().Topic(topic.Codec.Name).Info(f.t.Context())
 	require.NoError(f.t, err)
 	return info.Config
@@ -97,7 +97,7 @@ func (f *appFixture) storedSettings(topic Topic[string]) samsa.TopicConfig {
 // values returns the sorted values of a topic.
 func (f *appFixture) values(topic Topic[string]) (all []string) {
 	f.t.Helper()
-	require.NoError(f.t, topic.ensure(f.t.Context(), f.App, usedToSend))
+	require.NoError(f.t, f.ensureForUse(f.t.Context(), topic.declaration(), usedToSend))
 	for _, p := range unexported.KnownPartitions(f.Client(), topic.Codec.Name) {
 		start, end, err := p.Bounds(f.t.Context())
 		require.NoError(f.t, err)

@@ -85,7 +85,7 @@ func (a *App) Cron(name, schedule string, fn func(ctx context.Context, slot time
 	case fn == nil:
 		err = errNilFunction
 	case err == nil:
-		err = topic.declare(a)
+		err = a.declareInput(topic.declaration())
 	}
 	if err != nil {
 		a.fail(partName, err)

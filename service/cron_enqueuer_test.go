@@ -34,7 +34,7 @@ func withEnqueuer(t *testing.T, test func(*testing.T, *enqueuerFixture)) {
 		schedule, err := cron.Parse("@hourly")
 		require.NoError(t, err)
 		topic := cronTopic("report")
-		require.NoError(t, topic.ensure(t.Context(), f.app.App, usedToSend))
+		require.NoError(t, f.app.ensureForUse(t.Context(), topic.declaration(), usedToSend))
 		encode := topic.Codec.Encode
 		topic.Codec.Encode = func(entry cron.Entry) ([]byte, error) {
 			if f.afterPlan != nil {

@@ -30,6 +30,15 @@ type declaration struct {
 	unique      uniqueness
 }
 
+func newDeclaration(name, contentType string, settings samsa.TopicConfig, idWindow time.Duration, handledBy []string, uniqueFor *string) declaration {
+	d := declaration{name: name, settings: settings, contentType: contentType, idWindow: idWindow, handledBy: handledBy}
+	d.applyKeptDefaults()
+	if uniqueFor != nil {
+		d.unique = uniqueness{declared: true, group: *uniqueFor}
+	}
+	return d
+}
+
 type declaredTopic struct {
 	declaration
 	commandTopic string // of its jobs; the name is costly to compute
@@ -66,6 +75,15 @@ func (a *App) declare(d declaration) (*declaredTopic, error) {
 		return t, nil
 	}
 	return nil, fmt.Errorf("%w: two declarations of %q differ in %s; declare it once, and share the variable", samsa.ErrInvalidTopic, d.name, field)
+}
+
+// declareInput makes Run create a topic before it starts the handlers.
+func (a *App) declareInput(d declaration) error {
+	if _, role := topics.ParseName(d.name); role == topics.Cron && d.settings == (samsa.TopicConfig{}) {
+		return nil // a reader cannot share the declaration of the App's own job
+	}
+	_, err := a.declare(d)
+	return err
 }
 
 func (d declaration) validate() error {
@@ -200,4 +218,50 @@ func (a *App) applyChange(ctx context.Context, c topics.Change) error {
 		return unexported.Router(a.client).TopicAdmin().Grow(ctx, c.Settings.Name, c.Settings.Partitions)
 	}
 	return a.client.AlterTopic(ctx, c.Settings)
+}
+
+// firstUseTimeout is the producer's default DeliveryTimeout.
+const firstUseTimeout = 30 * time.Second
+
+var errFirstUseTimeout = fmt.Errorf("%w: the cluster has no controller, or too few brokers for the topic; see samsa status", samsa.ErrTimeout)
+
+// ensureForUse prepares a topic for a send. It waits for a recovery, however long, but gives up on an
+// unavailable cluster as later sends do.
+func (a *App) ensureForUse(ctx context.Context, d declaration, use topicUse) error {
+	declared, err := a.declare(d)
+	if err == nil {
+		declared.recordUse(use)
+	}
+	if err == nil && declared.ensured.Load() {
+		return nil
+	}
+	if err == nil && a.awaitRecovery(ctx) == nil { // App.ensure reports either error
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, firstUseTimeout, errFirstUseTimeout)
+		defer cancel()
+	}
+	return a.ensure(ctx, d)
+}
+
+// createTopic implements [Topic.Create].
+func (a *App) createTopic(ctx context.Context, d declaration) error {
+	if err := a.ensureForUse(ctx, d, usedToSend); err != nil {
+		return err
+	}
+	if a.lifetime.Err() != nil {
+		return errStopped
+	}
+	// The App ensures a topic only once, and it may have been deleted since.
+	ctx, cancel := context.WithTimeoutCause(ctx, firstUseTimeout, errFirstUseTimeout)
+	defer cancel()
+	router := unexported.Router(a.client)
+	d.settings.Name = d.name
+	err := router.Sync(ctx)
+	if _, exists := router.View.Topic(d.name); err == nil && !exists {
+		err = a.createOrReconcile(ctx, d)
+	}
+	if err != nil {
+		return fmt.Errorf("service: prepare topic %q: %w", d.name, err)
+	}
+	return nil
 }

@@ -69,7 +69,7 @@ func LongJobs(d time.Duration) HandlerOption {
 // been called already, Run fails. A missing permission or a condition of the cluster, such as a topic that
 // does not fit, pauses only this handler, with an ERROR and a health problem.
 func Handle[T any](a *App, group string, topic Topic[T], fn func(context.Context, T) error, options ...HandlerOption) {
-	err := topic.declare(a)
+	err := a.declareInput(topic.declaration())
 	if fn == nil {
 		err = errNilFunction
 	}

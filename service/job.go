@@ -129,23 +129,35 @@ func RejectRepeat() SendOption { return func(o *jobOptions) { o.request.RejectRe
 // In a handler, Cancel takes effect at once, even if the handler then fails. It also finds the jobs that
 // this call and earlier ones have sent.
 func (t Topic[T]) Cancel(ctx context.Context, a *App, id string) (inTime bool, err error) {
-	a.need(samsa.Grant{May: samsa.MaySchedule, Name: t.Codec.Name})
-	s, err := a.scheduler(ctx)
+	return a.cancelJob(ctx, t.Codec.Name, id)
+}
+
+func (a *App) cancelJob(ctx context.Context, topic, id string) (inTime bool, err error) {
+	s, err := a.schedulerFor(ctx, topic)
 	if err == nil {
-		inTime, err = s.Cancel(ctx, t.Codec.Name, id)
+		inTime, err = s.Cancel(ctx, topic, id)
 	}
-	return inTime, wrapJobError("cancel", t.Codec.Name, id, err)
+	return inTime, wrapJobError("cancel", topic, id, err)
 }
 
 // Reschedule sets the due time of a pending job. If that time has passed, it waits for the delivery. It
 // otherwise works like [Topic.Cancel], and a canceled job counts as unknown.
 func (t Topic[T]) Reschedule(ctx context.Context, a *App, id string, due time.Time) (inTime bool, err error) {
-	a.need(samsa.Grant{May: samsa.MaySchedule, Name: t.Codec.Name})
-	s, err := a.scheduler(ctx)
+	return a.rescheduleJob(ctx, t.Codec.Name, id, due)
+}
+
+func (a *App) rescheduleJob(ctx context.Context, topic, id string, due time.Time) (inTime bool, err error) {
+	s, err := a.schedulerFor(ctx, topic)
 	if err == nil {
-		inTime, err = s.Reschedule(ctx, t.Codec.Name, id, due)
+		inTime, err = s.Reschedule(ctx, topic, id, due)
 	}
-	return inTime, wrapJobError("reschedule", t.Codec.Name, id, err)
+	return inTime, wrapJobError("reschedule", topic, id, err)
+}
+
+// schedulerFor returns the App's scheduler, and records that the App needs the grant for a topic's jobs.
+func (a *App) schedulerFor(ctx context.Context, topic string) (*scheduler.Service, error) {
+	a.need(samsa.Grant{May: samsa.MaySchedule, Name: topic})
+	return a.scheduler(ctx)
 }
 
 func isJob(r scheduler.Request) bool {

@@ -59,13 +59,6 @@ func (t Topic[T]) UniqueUntilHandled(group string) Topic[T] {
 	return t
 }
 
-func (t Topic[T]) uniqueness() uniqueness {
-	if t.UniqueFor == nil {
-		return uniqueness{}
-	}
-	return uniqueness{declared: true, group: *t.UniqueFor}
-}
-
 // Status returns the status of the latest job with an ID. It reflects every Send that has returned. If there is no
 // such job, or it has ended more than [Topic.IDWindow] ago or without a report, the error matches [ErrUnknownJob].
 //
@@ -73,33 +66,32 @@ func (t Topic[T]) uniqueness() uniqueness {
 // topic lacks [Topic.UniqueUntilHandled], the error matches [samsa.ErrUnsupported]. In a handler, it does not see
 // the jobs of the running call.
 func (t Topic[T]) Status(ctx context.Context, a *App, id string) (JobStatus, error) {
-	status, err := t.queryJob(ctx, a, id, (*scheduler.Service).Status)
-	return status, wrapJobError("get the status of", t.Codec.Name, id, err)
+	return a.queryJob(ctx, t.declaration(), id, "get the status of", (*scheduler.Service).Status)
 }
 
 // Wait is like [Topic.Status], but waits until the job is done, dead or canceled, or ctx ends. It outlasts outages. If
 // [Replace] takes the ID meanwhile, Wait follows the new job. A Send after Wait has returned is accepted, unless another
 // one comes first. Waiting calls share one request.
 func (t Topic[T]) Wait(ctx context.Context, a *App, id string) (JobStatus, error) {
-	status, err := t.queryJob(ctx, a, id, (*scheduler.Service).Wait)
-	return status, wrapJobError("wait for", t.Codec.Name, id, err)
+	return a.queryJob(ctx, t.declaration(), id, "wait for", (*scheduler.Service).Wait)
 }
 
 type jobQuery func(s *scheduler.Service, ctx context.Context, topic, id string) (jobtable.Status, error)
 
-func (t Topic[T]) queryJob(ctx context.Context, a *App, id string, query jobQuery) (JobStatus, error) {
-	if t.UniqueFor == nil {
+// queryJob runs a query, which verb names in errors.
+func (a *App) queryJob(ctx context.Context, d declaration, id, verb string, query jobQuery) (_ JobStatus, err error) {
+	defer func() { err = wrapJobError(verb, d.name, id, err) }()
+	if !d.unique.declared {
 		return "", errNotUnique
 	}
-	if _, err := a.declare(t.declaration()); err != nil {
+	if _, err := a.declare(d); err != nil {
 		return "", err
 	}
-	a.need(samsa.Grant{May: samsa.MaySchedule, Name: t.Codec.Name})
-	s, err := a.scheduler(ctx)
+	s, err := a.schedulerFor(ctx, d.name)
 	if err != nil {
 		return "", err
 	}
-	status, err := query(s, ctx, t.Codec.Name, id)
+	status, err := query(s, ctx, d.name, id)
 	return jobStatuses[status], err
 }
 

@@ -27,21 +27,24 @@ import (
 // if a group holds a record for over an hour, it logs a warning. If there are no groups, or the topic is
 // compacted or has KeyHistory, [App.Run] and [Topic.Send] fail.
 func (t Topic[T]) KeepUntilHandled(groups ...string) Topic[T] {
-	all := append([]string{}, t.HandledBy...) // never nil, so that the App detects a lack of groups
-	all = append(all, groups...)
-	slices.Sort(all)
-	t.HandledBy = slices.Compact(all)
+	t.HandledBy = mergeGroups(t.HandledBy, groups)
 	return t
 }
 
-// declaredSettings returns Settings with the defaults that HandledBy implies.
-func (t Topic[T]) declaredSettings() samsa.TopicConfig {
-	settings := t.Settings
-	if t.HandledBy != nil {
-		settings.Retention = cmp.Or(settings.Retention, -1)
-		settings.RetentionBytes = cmp.Or(settings.RetentionBytes, -1)
+// mergeGroups returns the sorted union. It is never nil, so that the App detects a lack of groups.
+func mergeGroups(a, b []string) []string {
+	all := append([]string{}, a...)
+	all = append(all, b...)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// applyKeptDefaults adds the settings that HandledBy implies.
+func (d *declaration) applyKeptDefaults() {
+	if d.isKept() {
+		d.settings.Retention = cmp.Or(d.settings.Retention, -1)
+		d.settings.RetentionBytes = cmp.Or(d.settings.RetentionBytes, -1)
 	}
-	return settings
 }
 
 func (d declaration) isKept() bool { return d.handledBy != nil }

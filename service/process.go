@@ -153,7 +153,7 @@ func (p *processPlan) declare(cfg handle.Config) (err error) {
 	}
 	a.need(samsa.Grant{May: samsa.MayRunProcess, Name: p.name})
 	a.need(samsa.Grant{May: samsa.MayKeepState, Name: p.stateName})
-	return errors.Join(p.alarms.declare(a), a.declareState(p.stateName, stateHandler{p.name, p.inbox.declaration}))
+	return errors.Join(a.declareInput(p.alarms.declaration()), a.declareState(p.stateName, stateHandler{p.name, p.inbox.declaration}))
 }
 
 // describeRoutes differs between two builds if one has a function that the other lacks. A record then waits for the deploy.
@@ -213,7 +213,7 @@ func On[T, S any](p *Process[S], topic Topic[T], key func(T) string, fn func(con
 			return errors.New("it is registered twice; handle both cases in one function")
 		case name == p.state.Codec.Name, role.OfProcess() && owner == p.name:
 			return fmt.Errorf("%w: the process itself writes to it", samsa.ErrInvalidTopic)
-		case topic.uniqueness().group == p.name:
+		case topic.declaration().unique.group == p.name:
 			return errUniqueInProcess
 		}
 		if input.topic, err = a.declare(topic.declaration()); err == nil {

@@ -286,9 +286,9 @@ func (c *processCall) withOwnTimeout(ctx context.Context) (_ context.Context, re
 // jobs of the waiting keys, such as their expiry, could occupy all IDs. Such a key has at most one job and one probe per name.
 func (c *processCall) sendJob(ctx context.Context, req scheduler.Request) error {
 	if len(c.key.Timers) == 0 || string(c.key.Timers) == process.NoTimers {
-		return c.alarms.send(ctx, c.app, req)
+		return c.app.sendRequest(ctx, c.alarms.declaration(), req)
 	}
-	if err := c.alarms.ensure(ctx, c.app, usedToSchedule); err != nil {
+	if err := c.app.ensureForUse(ctx, c.alarms.declaration(), usedToSchedule); err != nil {
 		return denial.Explain(err, samsa.MaySchedule, req.Record.Topic)
 	}
 	s, err := c.app.scheduler(ctx)

@@ -56,7 +56,7 @@ func JSONState[S any](name string) State[S] { return StructState[S](name) }
 // A state belongs to one group and one topic. If it has another, Run fails. To rename the group, set
 // [handle.Config.FormerGroup] in an option.
 func HandleState[T, S any](a *App, group string, topic Topic[T], state State[S], fn func(context.Context, T, *S) error, options ...HandlerOption) {
-	err := topic.declare(a)
+	err := a.declareInput(topic.declaration())
 	if fn == nil {
 		err = errNilFunction
 	}

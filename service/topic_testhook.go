@@ -14,7 +14,11 @@ var _ = testhook.RegisterDeclarations(func(topic any) testhook.Declaration {
 })
 
 func (t Topic[T]) testDeclaration() testhook.Declaration {
-	settings := t.declaredSettings()
-	settings.Name, settings.Partitions = t.Codec.Name, cmp.Or(settings.Partitions, defaultPartitions)
-	return testhook.Declaration{Codec: t.Codec, Settings: settings}
+	return t.declaration().forTests(t.Codec)
+}
+
+func (d declaration) forTests(codec any) testhook.Declaration {
+	d.settings.Name = d.name
+	d.settings.Partitions = cmp.Or(d.settings.Partitions, defaultPartitions)
+	return testhook.Declaration{Codec: codec, Settings: d.settings}
 }

@@ -40,7 +40,7 @@ type stateCall struct {
 	letters  []samsa.Record // for the dead-letter and forward topics, with their partitions
 
 	value any // the *S that the handler gets
-	codec valueComparer
+	codec *stateCodec
 }
 
 func (c *stateCall) Value(key any) any {

@@ -16,9 +16,11 @@ import (
 // maxDroppedFields bounds the memory and the log if a codec uses data as the names of fields.
 const maxDroppedFields = 100
 
-// A stateCodec converts the values of a state for the calls of one RunState. It is safe for concurrent use.
-type stateCodec[S any] struct {
-	samsa.TypedTopic[S]
+// A stateCodec converts the values of a state for the calls of one RunState. Its values are pointers to the
+// state's type, so that a program compiles it only once. It is safe for concurrent use.
+type stateCodec struct {
+	samsa.TypedTopic[any]
+	typ       reflect.Type
 	readsBack bool // each new value is decoded before it is stored
 
 	mu            sync.Mutex
@@ -27,60 +29,81 @@ type stateCodec[S any] struct {
 
 // withState decodes the value for each call, so that a failed one leaves no trace in maps or slices.
 func withState[T, S any](state samsa.TypedTopic[S], fn func(context.Context, T, *S) error) func(context.Context, T) error {
-	codec := &stateCodec[S]{TypedTopic: state, droppedFields: make(map[string]bool)}
-	mayBeJSON := state.ContentType == "" || strings.Contains(state.ContentType, "json")
-	codec.readsBack = mayBeJSON && jsoncodec.MayBeUnreadable(reflect.TypeFor[S]())
+	codec := newStateCodec(reflect.TypeFor[S](), samsa.TypedTopic[any]{
+		Name: state.Name, ContentType: state.ContentType, Merge: state.Merge,
+		Encode: func(value any) ([]byte, error) {
+			typed, _ := value.(*S)
+			return state.Encode(*typed)
+		},
+		Decode: func(b []byte) (any, error) {
+			value, err := state.Decode(b)
+			return &value, err
+		},
+	})
 	return func(ctx context.Context, in T) error {
-		call, _ := ctx.Value(stateCallKey{}).(*stateCall)
-		stored := call.record
-		value, before, err := codec.load(stored)
-		if err != nil {
-			return fmt.Errorf("state of key %.100q: %w; deploy a codec that reads it, or stop the handlers and overwrite it", call.key, err)
-		}
-		call.value = value
-		call.codec = codec
-		call.shared.Stored, call.shared.Timers = stored.Value != nil, keystate.TimersOf(&stored)
-		if original := call.record.Value; !bytes.Equal(original, before) {
-			call.shared.HasUnknown = func() bool { return len(jsoncodec.Dropped(reflect.TypeFor[S](), original, before, before)) > 0 }
-		}
-		if err := fn(ctx, in, value); err != nil {
-			return err
-		}
-		if call.shared.Deleted.Load() || stored.Value == nil && call.shared.Timers == nil && reflect.ValueOf(value).Elem().IsZero() {
-			return call.update(nil, nil)
-		}
-		return codec.write(call, before, *value)
+		return codec.callHandler(ctx, func(value any) error {
+			typed, _ := value.(*S)
+			return fn(ctx, in, typed)
+		})
 	}
 }
 
+func newStateCodec(typ reflect.Type, state samsa.TypedTopic[any]) *stateCodec {
+	mayBeJSON := state.ContentType == "" || strings.Contains(state.ContentType, "json")
+	return &stateCodec{
+		TypedTopic:    state,
+		typ:           typ,
+		readsBack:     mayBeJSON && jsoncodec.MayBeUnreadable(typ),
+		droppedFields: make(map[string]bool),
+	}
+}
+
+// callHandler passes fn the value of the call that ctx belongs to, and writes the result.
+func (c *stateCodec) callHandler(ctx context.Context, fn func(value any) error) error {
+	call, _ := ctx.Value(stateCallKey{}).(*stateCall)
+	stored := call.record
+	value, before, err := c.load(stored)
+	if err != nil {
+		return fmt.Errorf("state of key %.100q: %w; deploy a codec that reads it, or stop the handlers and overwrite it", call.key, err)
+	}
+	call.value = value
+	call.codec = c
+	call.shared.Stored, call.shared.Timers = stored.Value != nil, keystate.TimersOf(&stored)
+	if original := call.record.Value; !bytes.Equal(original, before) {
+		call.shared.HasUnknown = func() bool { return len(jsoncodec.Dropped(c.typ, original, before, before)) > 0 }
+	}
+	if err := fn(value); err != nil {
+		return err
+	}
+	if call.shared.Deleted.Load() || stored.Value == nil && call.shared.Timers == nil && reflect.ValueOf(value).Elem().IsZero() {
+		return call.update(nil, nil)
+	}
+	return c.write(call, before, value)
+}
+
 // load returns a new copy of a stored value, and the result of reencode for it.
-func (c *stateCodec[S]) load(stored samsa.Record) (value *S, encoded []byte, err error) {
+func (c *stateCodec) load(stored samsa.Record) (value any, encoded []byte, err error) {
 	original := stored.Value
+	if original == nil {
+		return reflect.New(c.typ).Interface(), nil, nil
+	}
 	stored.Value = bytes.Clone(original) // the decoded value may point into it
 	m, err := c.Message(stored)
 	if err != nil {
 		return nil, nil, err
 	}
-	return new(m.Value), c.reencode(original, m.Value), nil
+	return m.Value, c.reencode(original, m.Value), nil
 }
 
-// A valueComparer is a stateCodec of any type.
-type valueComparer interface {
-	// differs reports whether value has been modified since it was loaded from stored, even in a field
-	// that is not encoded.
-	differs(stored samsa.Record, value any) bool
-}
-
-func (c *stateCodec[S]) differs(stored samsa.Record, value any) bool {
+// differs reports whether value has been modified since it was loaded from stored, even in a field
+// that is not encoded.
+func (c *stateCodec) differs(stored samsa.Record, value any) bool {
 	original, _, err := c.load(stored)
 	return err != nil || !reflect.DeepEqual(original, value)
 }
 
 // reencode returns this build's encoding of a value that was decoded from stored, or nil if there is none.
-func (c *stateCodec[S]) reencode(stored []byte, value S) []byte {
-	if stored == nil {
-		return nil
-	}
+func (c *stateCodec) reencode(stored []byte, value any) []byte {
 	switch b, err := c.Encode(value); {
 	case err != nil: // the call may make the value valid
 		return nil
@@ -92,7 +115,7 @@ func (c *stateCodec[S]) reencode(stored []byte, value S) []byte {
 }
 
 // write updates the call's key, unless the value still encodes as before, the result of reencode.
-func (c *stateCodec[S]) write(call *stateCall, before []byte, value S) error {
+func (c *stateCodec) write(call *stateCall, before []byte, value any) error {
 	rec, err := c.Record(nil, value)
 	stored := call.record.Value
 	switch {
@@ -119,25 +142,25 @@ func (c *stateCodec[S]) write(call *stateCall, before []byte, value S) error {
 	if err := call.update(rec.Value, rec.Headers); err != nil {
 		return err
 	}
-	for _, field := range dropped(reflect.TypeFor[S](), stored, before, rec.Value) {
+	for _, field := range dropped(c.typ, stored, before, rec.Value) {
 		c.warnOfDroppedField(call, field)
 	}
 	return nil
 }
 
 // checkReadable rejects a value that would fail all later records of its key.
-func (c *stateCodec[S]) checkReadable(encoded []byte) error {
+func (c *stateCodec) checkReadable(encoded []byte) error {
 	if !c.readsBack {
 		return nil
 	}
 	if _, err := c.Decode(encoded); err != nil {
 		return fmt.Errorf("the new value is not stored, because it cannot be decoded: %w; change the value, or type %v",
-			err, reflect.TypeFor[S]())
+			err, c.typ)
 	}
 	return nil
 }
 
-func (c *stateCodec[S]) warnOfDroppedField(call *stateCall, field string) {
+func (c *stateCodec) warnOfDroppedField(call *stateCall, field string) {
 	c.mu.Lock()
 	first := !c.droppedFields[field] && len(c.droppedFields) < maxDroppedFields
 	if first {
