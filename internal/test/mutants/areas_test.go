@@ -77,7 +77,7 @@ var areas = []area{
 		},
 		tests: []string{
 			"replica/internal/retention", "replica/internal/local", "replica/node",
-			"internal/test/scenario -test.run=Retention|Expires|DeleteBefore|LowTraffic|^TestUpgrade", "internal/test/unhandled",
+			"internal/test/scenario -test.run=Retention|Expires|DeleteBefore|LowTraffic|^TestUpgrade", "internal/test/storage",
 		},
 	},
 	{
@@ -85,7 +85,7 @@ var areas = []area{
 		critical: []string{
 			"group/unhandled.go", "internal/cluster/slowest_positions.go", "replica/node/group_positions.go", "replica/node/unhandled.go",
 		},
-		tests: []string{"group -test.run=Unhandled", "replica/node -test.run=Hold", "internal/test/unhandled"},
+		tests: []string{"group -test.run=Unhandled", "replica/node -test.run=Hold", "internal/test/storage"},
 	},
 	{
 		name: "replay",
@@ -99,7 +99,7 @@ var areas = []area{
 	{
 		name:  "pause",
 		files: []string{"service/jobs/pause.go", "service/handle/control_pause.go", "service/health/pause.go", "group/pause.go", "partition/topics/pause.go"},
-		tests: []string{"service/health -test.run=Pause", "service/jobs -test.run=Pause|Resume"},
+		tests: []string{"service/health -test.run=Pause", "service/jobs/internal/blackbox -test.run=Pause|Resume"},
 	},
 	{
 		name:  "resize",
@@ -160,8 +160,8 @@ var areas = []area{
 			"service/internal/scheduler/jobtable/claim.go", "service/internal/scheduler/sweep_search.go",
 		},
 		tests: []string{
-			"service/internal/scheduler/jobtable", "service/internal/scheduler",
-			"service -test.run=^TestJobs|Job$|TheJobs|TheID|ItsID|IDs$|^TestID|^TestRepeats|EmptyID|PlainOutput", "service/jobs",
+			"service/internal/scheduler/jobtable", "service/internal/scheduler", "service/internal/scheduler/blackbox",
+			"service -test.run=^TestJobs|Job$|TheJobs|TheID|ItsID|IDs$|^TestID|^TestRepeats|EmptyID|PlainOutput", "service/jobs/internal/blackbox",
 		},
 	},
 	{
@@ -202,14 +202,14 @@ var areas = []area{
 	{
 		name:     "leftovers",
 		critical: []string{"internal/broker/leftover/*.go", "partition/topics/leftover.go"},
-		tests:    []string{"partition/topics", "internal/broker/leftover", "internal/test/leftover"},
+		tests:    []string{"partition/topics", "internal/broker/leftover", "internal/test/groups"},
 	},
 	{
 		name:  "acl",
 		files: []string{"partition/acl/*.go", "internal/grant/*.go", "internal/broker/*acl*.go", "partition/acl.go", "replica/control/acl.go"},
 		tests: []string{
 			"partition/acl", "internal/grant", "partition -test.run=ACL", "replica/control -test.run=ACL|Enforcement",
-			"internal/broker -test.run=ACL|Authoriz|Hidden|Enforcement|AllowsNothing", "internal/test/permissions",
+			"internal/broker -test.run=ACL|Authoriz|Hidden|Enforcement|AllowsNothing", "internal/test/requests",
 		},
 	},
 	{
@@ -226,7 +226,7 @@ var areas = []area{
 	{
 		name:     "removal",
 		critical: []string{"log/removal/*.go", "replica/node/removal.go"},
-		tests:    []string{"log/removal", "replica/node -test.run=Removal", "internal/test/deletions", "replica/datadir -test.run=Remov|Discard"},
+		tests:    []string{"log/removal", "replica/node -test.run=Removal", "internal/test/storage", "replica/datadir -test.run=Remov|Discard"},
 	},
 	{
 		name:     "truncation",

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"log/slog"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -25,8 +26,9 @@ func TestVisitAfterAgreesWithListOverSeveralScans(t *testing.T) {
 			due := time.Now().Add(time.Duration(1+i*7%11) * time.Hour)
 			require.NoError(t, s.Send(t.Context(), Request{Record: samsa.Record{Topic: "orders"}, ID: strconv.Itoa(i % 20), Due: due, Replace: true}))
 		}
-		want, err := List(t.Context(), client, "orders", 100)
-		require.NoError(t, err)
+		var want []Job
+		require.NoError(t, VisitFirst(t.Context(), client, "orders", 100, func(j Job) { want = append(want, j) }))
+		slices.SortFunc(want, func(a, b Job) int { return a.Order().compare(b.Order()) })
 		require.Len(t, want, 20)
 		var got []Job
 		require.NoError(t, VisitAfter(t.Context(), client, "orders", want[2].Order(), func(j Job) bool { got = append(got, j); return true }))

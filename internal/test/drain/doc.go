@@ -1,2 +1,0 @@
-// Package drain tests that a backlog of jobs that has filled the disks drains without an operator.
-package drain

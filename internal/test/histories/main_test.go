@@ -1,9 +1,0 @@
-package histories
-
-import (
-	"testing"
-
-	"github.com/samsalog/samsa/internal/test/sample"
-)
-
-func TestMain(m *testing.M) { sample.RunOnOneThread(m) }

@@ -1,2 +1,0 @@
-// Package unhandled tests that the default retention, and eviction from memory, wait for handlers.
-package unhandled
