@@ -17,9 +17,17 @@ require (
 
 require go.yaml.in/yaml/v3 v3.0.5 // indirect
 
-// These suites are no package's direct tests, so ./... leaves them out. They run if you name them,
+// ./... leaves out these suites and examples, to keep a plain run quick. They run if you name them,
 // and in .ci/run.
 ignore (
+	./examples/accounts
+	./examples/cluster
+	./examples/https
+	./examples/orders
+	./examples/replay
+	./examples/shop
+	./examples/three
+	./internal/kafka/sharetest
 	./internal/test/bank
 	./internal/test/bench
 	./internal/test/bugs
@@ -28,12 +36,17 @@ ignore (
 	./internal/test/costs
 	./internal/test/crashsweep
 	./internal/test/fulldisk
+	./internal/test/gate
+	./internal/test/groups
 	./internal/test/idioms
 	./internal/test/manual
 	./internal/test/mutants
 	./internal/test/platform
 	./internal/test/processes
+	./internal/test/requests
+	./internal/test/scenario
 	./internal/test/servicelife
+	./internal/test/storage
 	./internal/test/takeover
 	./internal/test/turns
 	./internal/test/zones

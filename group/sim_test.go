@@ -641,6 +641,7 @@ func simulate(t testing.TB, seed uint64) *sim {
 }
 
 func TestSimulationKeepsGroupInvariantsUnderRandomFaults(t *testing.T) {
+	sample.Heavy(t)
 	first, n := sample.SeedRange(t, 1, 12)
 	takeovers, rejected, parked, resumed := 0, 0, 0, 0
 	seeds := sample.Seeds(t, first, n, func(t *testing.T, seed uint64) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log/batchheader"
 )
 
@@ -228,6 +229,7 @@ func TestRecordReaderResumesAndStopsAtCorruption(t *testing.T) {
 
 // varint has its own fast path for short numbers, which must agree with the standard library.
 func TestVarintDecodingMatchesStandardLibrary(t *testing.T) {
+	sample.Heavy(t)
 	for first := range 256 {
 		for second := range 256 {
 			for _, b := range [][]byte{{byte(first)}, {byte(first), byte(second)}, {byte(first), byte(second), 1}} {

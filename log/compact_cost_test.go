@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
@@ -500,6 +501,7 @@ func TestTemporaryFileOfCompactionLeavesReservedSpaceFree(t *testing.T) {
 
 // The passes vary in everything that decides which segments they rewrite, and some crash.
 func TestCompactionOfManyKeysMatchesWrittenRecords(t *testing.T) {
+	sample.Heavy(t)
 	forEachSeed(t, max(repetitionsToRun(160), 8), runRandomCompactions)
 }
 

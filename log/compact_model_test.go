@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log/batchheader"
 )
 
@@ -326,6 +327,7 @@ func (c *compactionModel) advanceSlowReader() {
 }
 
 func TestCompactionMatchesReferenceModel(t *testing.T) {
+	sample.Heavy(t)
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCompactionModel(t)
 		t.Repeat(map[string]func(*rapid.T){

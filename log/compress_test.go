@@ -101,6 +101,7 @@ func collectRecords(t *testing.T, b Batch) (records []Record) {
 }
 
 func TestIncompressibleBatchStaysUncompressed(t *testing.T) {
+	sample.Heavy(t)
 	noise := make([]byte, 4<<10)
 	rand.New(rand.NewSource(1)).Read(noise)
 	for _, codec := range []Compression{NoCompression, Gzip, Snappy, LZ4, Zstd, 5, 200} {
@@ -319,6 +320,7 @@ func compressionBomb(t *testing.T, codec Compression, size int) []byte {
 }
 
 func TestCompressionBombIsRejectedAtLimit(t *testing.T) {
+	sample.Heavy(t)
 	const limit = 1 << 20
 	for _, codec := range codecs {
 		t.Run(codec.String(), func(t *testing.T) {

@@ -97,6 +97,7 @@ func (m *logModel) runUntilCrash(steps, n int, mode string) bool {
 }
 
 func TestLogSurvivesCrashAtEveryDiskMutation(t *testing.T) {
+	sample.Heavy(t)
 	for _, mode := range crashModes {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()

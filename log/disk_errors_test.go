@@ -239,6 +239,7 @@ func (f faultyDiskModel) permanentError() error {
 // The results of a script must not depend on the FS, the segment size, the index interval or the
 // cache size.
 func TestReadsAreIndependentOfFSAndConfig(t *testing.T) {
+	sample.Heavy(t)
 	disks := map[string]func(t *testing.T) log.FS{
 		"OS":              func(t *testing.T) log.FS { return subdirFS{log.OS(), t.TempDir()} },
 		"MemFS":           func(*testing.T) log.FS { return log.NewMemFS() },

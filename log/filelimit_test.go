@@ -186,6 +186,7 @@ func (m *logModel) maybeForceFileEviction() {
 }
 
 func TestLogAtFileLimitSurvivesCrashAtEveryCall(t *testing.T) {
+	sample.Heavy(t)
 	forEachSeed(t, 1, func(t *testing.T, seed int64) {
 		for kindIndex, how := range crashKinds {
 			t.Run(how.name, func(t *testing.T) {

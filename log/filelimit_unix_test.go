@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -34,6 +35,7 @@ func setRlimitField[T int64 | uint64](to *T, n int) { *to = T(n) }
 // 5,000 logs are used in a process that may open 1,024 files. A sampled run scales down both
 // numbers.
 func TestManyLogsWorkWithLowDescriptorLimit(t *testing.T) {
+	sample.Heavy(t)
 	n := repetitionsToRun(5000)
 	few := 1024 * n / 5000
 	var before syscall.Rlimit

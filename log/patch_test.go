@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/batchheader"
 	"github.com/samsalog/samsa/log/logtest"
@@ -154,6 +155,7 @@ func (f *patchFixture) requireIntact() {
 }
 
 func TestPatchKeepsRecordsAndVerdictsUnderRandomDamage(t *testing.T) {
+	sample.Heavy(t)
 	forEachSeed(t, repetitionsToRun(2000), func(t *testing.T, seed int64) {
 		f, rng := newPatchFixture(t), rand.New(rand.NewSource(seed))
 		f.fill(rng)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -63,6 +64,7 @@ func TestFindOriginalTellsEpochsApartAndFollowsWrappingSequences(t *testing.T) {
 }
 
 func TestFindOriginalGivesUpBehindTooManyOtherBatches(t *testing.T) {
+	sample.Heavy(t)
 	for others, want := range map[int]bool{60: true, 121: false} {
 		l := newSearchedLog(t)
 		appendAll(t, l, sequencedBatch(1, 0, 0, 1, 1))

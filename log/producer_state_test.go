@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
@@ -96,6 +97,7 @@ func (s *testProducers) checkDuplicateDetection(l *log.Log) {
 }
 
 func TestProducerStateSurvivesRandomOperationsAndRestarts(t *testing.T) {
+	sample.Heavy(t)
 	rng := newSeededRand(t)
 	for i := range 150 {
 		s := &testProducers{t: t, rng: rng, sentByProducerID: map[int64][]sentBatch{}, duplicateWindow: 5}

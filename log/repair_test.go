@@ -69,6 +69,7 @@ func TestVerifyAndRepairLeaveIntactLogUnchanged(t *testing.T) {
 // For a random bit flip or truncation in any file, Verify detects the damage, and Repair yields a
 // log that opens and holds a prefix of the original records.
 func TestVerifyDetectsDamageAndRepairKeepsPrefix(t *testing.T) {
+	sample.Heavy(t)
 	rng := newSeededRand(t)
 	for range 400 {
 		d, want := diskWithClosedLog(t)

@@ -323,6 +323,7 @@ func TestReadsTolerateConcurrentSegmentRemoval(t *testing.T) {
 }
 
 func TestTimestampLookupMatchesLinearScan(t *testing.T) {
+	sample.Heavy(t)
 	rng := newSeededRand(t)
 	for i := range 60 {
 		d := logtest.NewDisk(log.NewMemFS())

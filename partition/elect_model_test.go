@@ -232,6 +232,7 @@ func (w *electionModel) checkInvariants(before State) {
 }
 
 func TestElectionCandidatesHaveAllCommittedRecords(t *testing.T) {
+	sample.Heavy(t)
 	for seed := range uint64(sample.Of(1000)) {
 		w := newElectionModel(t, seed)
 		for range 300 {

@@ -8,10 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 )
 
 func TestRunCleanupAppliesTheTopicsSettings(t *testing.T) {
+	sample.Heavy(t)
 	// The first two records are an hour old.
 	recs := []samsatest.Record{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}, {Key: "a", Value: "3"}, {Key: "b", Tombstone: true}}
 	const day = 24 * time.Hour

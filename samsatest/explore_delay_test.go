@@ -57,20 +57,24 @@ func billingScenario(catchUp bool) func(*testing.T, *samsatest.Cluster) {
 }
 
 func TestSlowRestartPassesBuildsThatAgree(t *testing.T) {
+	sample.Heavy(t)
 	only(samsatest.Crash).Run(t, redeployScenario(""))
 }
 
 func TestOutageBesideCronJobKeepsItsSlots(t *testing.T) {
+	sample.Heavy(t)
 	only(samsatest.Outage).Run(t, billingScenario(true))
 }
 
 func TestLongOutageBesideCronJobKeepsItsSlots(t *testing.T) {
+	sample.Heavy(t)
 	e := only(samsatest.Outage)
 	e.LongOutages = true
 	e.Run(t, billingScenario(true))
 }
 
 func TestOnlyLongOutagesDelayTheWorkerOfACronJob(t *testing.T) {
+	sample.Heavy(t)
 	for _, long := range []bool{false, true} {
 		var late atomic.Bool
 		e := only(samsatest.Outage)

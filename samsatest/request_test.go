@@ -134,6 +134,7 @@ var failingRequests = map[string]failingExploration{
 }
 
 func TestRequestsRaiseNoFalseAlarm(t *testing.T) {
+	sample.Heavy(t)
 	t.Run("fake", func(t *testing.T) { samsatest.Explore(t, chargeScenario(ignoring(nil))) })
 	t.Run("HTTP", func(t *testing.T) { samsatest.Explore(t, chargeScenario(chargeOverHTTP(true))) })
 	t.Run("own retries", func(t *testing.T) {
@@ -228,6 +229,7 @@ func TestRoundTripperBehavesLikeAServer(t *testing.T) {
 }
 
 func TestExploreReachesItsFaultsDespiteVaryingNames(t *testing.T) {
+	sample.Heavy(t)
 	crashes := make(map[string]int)
 	for kind, name := range map[string]func(*testing.T) string{
 		"constant": func(*testing.T) string { return "prices" },

@@ -8,11 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
 func TestSocketTransportPassesConformanceSuite(t *testing.T) {
+	sample.Heavy(t)
 	transporttest.Run(t, func(*testing.T) transport.Transport { return newSocketTransport(transport.NewNetwork()) })
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/samsatest"
@@ -20,6 +21,7 @@ import (
 
 // In these phases, the stop meets the end of a transaction of the scheduler.
 func TestStopOfOneInstanceDoesNotStallTheJobsOfOthers(t *testing.T) {
+	sample.Heavy(t)
 	const latency = 10 * time.Millisecond
 	for _, phase := range []int{8, 9, 11, 26, 27} {
 		synctest.Test(t, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
@@ -84,6 +85,7 @@ func (f *cronFixture) requireRuns(want string) {
 }
 
 func TestCronRunsOnceAmongInstancesAcrossDaylightSaving(t *testing.T) {
+	sample.Heavy(t)
 	inCronBubble(t, samsatest.Config{Brokers: 1}, "Jan2T15:04-07", func(t *testing.T, f *cronFixture) {
 		for range 3 {
 			f.start("CRON_TZ=Europe/Berlin 30 2 26,29 3,10 *")
@@ -109,6 +111,7 @@ func TestCronRunsOnlyTheLatestMissedSlot(t *testing.T) {
 }
 
 func TestCronYearlyJobOutlivesRetentionAndItsGroup(t *testing.T) {
+	sample.Heavy(t)
 	inCronBubble(t, samsatest.Config{Brokers: 1}, "2006", func(t *testing.T, f *cronFixture) {
 		f.runFor("0 6 1 1 *", 7*time.Hour)
 		for _, want := range []string{"2000", "2000 2001"} {
@@ -217,6 +220,7 @@ func TestCronFollowsBothSchedulesDuringARollingDeploy(t *testing.T) {
 }
 
 func TestCronRetriesAtItsOwnPaceWithoutDeadLetters(t *testing.T) {
+	sample.Heavy(t)
 	inCronBubble(t, samsatest.Config{Brokers: 1}, "04", func(t *testing.T, f *cronFixture) {
 		recovery := time.Now().Add(17*time.Minute + 30*time.Second)
 		f.work = func(context.Context, time.Time) error {
@@ -320,6 +324,7 @@ func TestCronContinuesAfterARestore(t *testing.T) {
 }
 
 func TestCronEnqueuesEachSlotOnceUnderFaults(t *testing.T) {
+	sample.Heavy(t)
 	inCronBubble(t, samsatest.Config{Brokers: 3, Timeout: time.Minute}, time.TimeOnly, func(t *testing.T, f *cronFixture) {
 		const schedule = "@every 20s"
 		r := rand.New(rand.NewPCG(1, 0))

@@ -12,11 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
 
 func TestSuccessorOfAJobRunsOrIsReported(t *testing.T) {
+	sample.Heavy(t)
 	soon := After(time.Second)
 	for name, tt := range map[string]struct {
 		kind           string

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
@@ -109,6 +110,7 @@ func TestJobsOfAHandlerBelongToItsTransaction(t *testing.T) {
 }
 
 func TestHandlerChangesTheJobsOfItsRunningCall(t *testing.T) {
+	sample.Heavy(t)
 	for _, tt := range []struct {
 		before, call, results string
 		now, later            []string

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
@@ -113,6 +114,7 @@ func TestKeptTopicMustHaveTheSameGroupsInAllDeclarations(t *testing.T) {
 }
 
 func TestKeptTopicFreesAFullDisk(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Broker: samsa.Config{DiskLimit: 16 << 20}})
 		noise := make([]byte, 100_000)
@@ -137,6 +139,7 @@ func TestKeptTopicFreesAFullDisk(t *testing.T) {
 }
 
 func TestKeptRecordsWaitAMonthForAGroupInAnotherApp(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, topic := samsatest.Setup(t), uploads.KeepUntilHandled("audit")
 		var uploaded, audited atomic.Int64

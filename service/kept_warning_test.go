@@ -8,11 +8,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
 
 func TestKeptTopicBlamesNoGroupThatPostponesOrRunsALongJob(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := openFixture(t, Config{Client: samsatest.Setup(t).Client()})
 		Handle(f.App, "upload", uploads, func(_ context.Context, v string) error {

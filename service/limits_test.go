@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
@@ -61,6 +62,7 @@ func TestServiceLimitsFollowTheAvailableMemory(t *testing.T) {
 }
 
 func TestHandlerWaitsForSpaceForItsJob(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := openFixture(t, Config{Client: samsatest.Setup(t).Client(), MaxJobIDs: 9, Env: []string{"SAMSA_MAX_JOB_IDS=2"}})
 		Handle(f.App, "remind", singleInbox, func(ctx context.Context, id string) error {

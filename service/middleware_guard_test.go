@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/base/callback"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -28,6 +29,7 @@ func callNextConcurrently(ctx context.Context, _ Call, next func(context.Context
 }
 
 func TestMiddlewareThatRepeatsNextTakesEffectOnce(t *testing.T) {
+	sample.Heavy(t)
 	for _, tt := range []struct {
 		kind, firstCall string
 		middleware      HandlerMiddleware

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
@@ -53,6 +54,7 @@ func traceTenants(a *App) *tenantTracer {
 }
 
 func TestMiddlewareFollowsARecordThroughJobsRetriesStatesAndTimers(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		s := openScript(t, c, "a")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
@@ -60,6 +61,7 @@ func TestFailedRecoveryEndsRunAndRefusesSends(t *testing.T) {
 }
 
 func TestInstancesThatStartInTurnGetThreeReplicasAndRecoverOnce(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := storetest.Memory()
 		var want []string
@@ -86,6 +88,7 @@ func TestInstancesThatStartInTurnGetThreeReplicasAndRecoverOnce(t *testing.T) {
 }
 
 func TestOpenWaitsBrieflyForALockedDirectory(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		cfg := Config{Broker: samsa.Config{FS: vfs.NewMemFS()}, Logger: slog.New(slog.DiscardHandler)}
 		old, begun := openFixture(t, cfg), time.Now()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
@@ -31,6 +32,7 @@ func (s *scriptApp) changeFirstJob(state jobs.State, action jobAction) {
 type jobAction func(ctx context.Context, client *samsa.Client, group, ref string) (bool, error)
 
 func TestLostTimerFiresOnceIfItIsSetAgain(t *testing.T) {
+	sample.Heavy(t)
 	for name, test := range map[string]struct {
 		err      error
 		runEarly bool

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group/deploy"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
@@ -48,6 +49,7 @@ func (f *appFixture) sendToInbox(values ...string) []string {
 }
 
 func TestHandlerAndProcessTakeOverWithoutAnOperator(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		var sent []string
@@ -71,6 +73,7 @@ func TestHandlerAndProcessTakeOverWithoutAnOperator(t *testing.T) {
 }
 
 func TestHandoverNamesTheGrantsOfTheFormerKind(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newGrantFixture(t)
 		handlerGrants := relayAsHandler(openFixture(t, Config{Client: f.Client()})).Grants("")
@@ -94,6 +97,7 @@ func TestHandoverNamesTheGrantsOfTheFormerKind(t *testing.T) {
 }
 
 func TestHandlerFindsATimerOnItsWayToTheProcess(t *testing.T) {
+	sample.Heavy(t)
 	for _, heldBy := range []string{"script.inputs", "script.timers", "script"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := samsatest.Setup(t)
@@ -164,6 +168,7 @@ func TestMembersWithDifferentTopicsAreNoChange(t *testing.T) {
 }
 
 func TestHandlerFindsATimerBehindManyExpiries(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		s := openScript(t, c, "x")

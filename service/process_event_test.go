@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
@@ -103,6 +104,7 @@ func (f *appFixture) problemOf(group string) (messages string) {
 }
 
 func TestProcessHoldsUndecodableEventUntilDeploy(t *testing.T) {
+	sample.Heavy(t)
 	for name, build := range map[string]journalBuild{
 		"record's key":        {},
 		"explicit attempts":   {attempts: -1},
@@ -207,6 +209,7 @@ func TestProcessDoesNotHoldEventsForOtherPermanentFailures(t *testing.T) {
 }
 
 func TestCancelingHeldEventReleasesItsKeyAndTheTimers(t *testing.T) {
+	sample.Heavy(t)
 	for group, keyFunction := range map[string]bool{"journal": false, "journal.inputs": true} {
 		t.Run(group, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

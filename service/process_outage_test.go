@@ -8,10 +8,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 )
 
 func TestEachFunctionOfAProcessWaitsForItsOwnOutage(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		s := registerScript(openFixture(t, Config{Client: c.Client()}), c, []string{"works"}, MaxOutage(time.Hour))

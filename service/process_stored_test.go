@@ -11,11 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 // The archive holds a broker's directory from the first seconds of a synctest bubble. The rides "lonely" and "stuck" have
 // timers, and the inbox has an acceptance of "stuck" that has failed.
 func TestProcessContinuesFromStoredTimersAndInbox(t *testing.T) {
+	sample.Heavy(t)
 	archive, err := zip.OpenReader("testdata/process.zip")
 	require.NoError(t, err)
 	defer archive.Close()

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
@@ -67,6 +68,7 @@ func TestProcessPassesTheKeyTimeAndHeadersOfARecord(t *testing.T) {
 }
 
 func TestProcessTopicsFollowTheInputsAndAreTrimmed(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 3)
 		m := openMatching(t, c.Client())
@@ -143,6 +145,7 @@ func TestProcessKeepsUnfinishedRecordsBeyondTheRetentionOfItsInputs(t *testing.T
 }
 
 func TestProcessPausesInsteadOfApplyingItsInputsAgain(t *testing.T) {
+	sample.Heavy(t)
 	for _, ranFor := range []time.Duration{time.Second, time.Hour} { // before and after the inbox is trimmed
 		synctest.Test(t, func(t *testing.T) {
 			c := samsatest.Setup(t)
@@ -169,6 +172,7 @@ func TestProcessPausesInsteadOfApplyingItsInputsAgain(t *testing.T) {
 }
 
 func TestProcessRefusesAnotherStateUntilItStartsOver(t *testing.T) {
+	sample.Heavy(t)
 	for _, state := range []string{"renamed", "counts"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := samsatest.Setup(t)
@@ -293,6 +297,7 @@ func TestProcessRejectsMistakenRegistrations(t *testing.T) {
 }
 
 func TestProcessRunsWithTheGrantsOfItsApp(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newGrantFixture(t)
 		m := registerMatching(f.openAs("matcher"))
@@ -312,6 +317,7 @@ func TestProcessRunsWithTheGrantsOfItsApp(t *testing.T) {
 }
 
 func TestProcessNamesItsMissingGrant(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newGrantFixture(t)
 		client, err := f.cluster.DialAs(t.Context(), "matcher")
@@ -335,6 +341,7 @@ func TestProcessNamesItsMissingGrant(t *testing.T) {
 }
 
 func TestTimersNameTheMissingGrantForAnInput(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newGrantFixture(t)
 		client, err := f.cluster.DialAs(t.Context(), "matcher")

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
@@ -18,6 +19,7 @@ import (
 )
 
 func TestTimerFollowsRecordsThatArrivedDuringAnOutage(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		m := openMatching(t, c.Client())
@@ -39,6 +41,7 @@ func TestTimerFollowsRecordsThatArrivedDuringAnOutage(t *testing.T) {
 }
 
 func TestTimersWaitForAnInputThatIsBehind(t *testing.T) {
+	sample.Heavy(t)
 	slowKey := func(a rideAcceptance) string { time.Sleep(10 * time.Minute); return a.Ride }
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
@@ -87,6 +90,7 @@ func TestTimersWaitForARecordBehindAnOpenTransaction(t *testing.T) {
 }
 
 func TestTimersWaitWhileAnInputIsOffline(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 3)
 		m := openMatching(t, c.Client())
@@ -142,6 +146,7 @@ func TestDeadLettersAndUndeliveredJobsHoldNoTimer(t *testing.T) {
 }
 
 func TestTimersWaitForARecordThatOnlyANewerBuildDecodes(t *testing.T) {
+	sample.Heavy(t)
 	type newAcceptance struct {
 		Ride   string
 		Driver int
@@ -162,6 +167,7 @@ func TestTimersWaitForARecordThatOnlyANewerBuildDecodes(t *testing.T) {
 }
 
 func TestTimersWaitForTheInputsOfAnotherBuildOnlyWhileItRuns(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		older := openMatching(t, c.Client())
@@ -183,6 +189,7 @@ func TestTimersWaitForTheInputsOfAnotherBuildOnlyWhileItRuns(t *testing.T) {
 }
 
 func TestTimerCommands(t *testing.T) {
+	sample.Heavy(t)
 	for name, c := range map[string]struct {
 		commands []string
 		fired    []string
@@ -238,6 +245,7 @@ func TestTimerFunctionsRejectMisuse(t *testing.T) {
 }
 
 func TestTimerOfARolledBackBuildBecomesADeadLetterThatCanBeSentBack(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		newer := openScript(t, c, "a", "b")
@@ -259,6 +267,7 @@ func TestTimerOfARolledBackBuildBecomesADeadLetterThatCanBeSentBack(t *testing.T
 }
 
 func TestTimerOfANewerBuildWaitsForTheEndOfItsDeploy(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		newer := openScript(t, c, "a", "b")
@@ -350,6 +359,7 @@ func TestIdleKeyExpires(t *testing.T) {
 }
 
 func TestExpiryFollowsTheRunningBuild(t *testing.T) {
+	sample.Heavy(t)
 	for idleTime, lifetime := range map[time.Duration]time.Duration{0: 0, 3 * time.Hour: 3 * time.Hour, time.Minute: time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			c := samsatest.Setup(t)

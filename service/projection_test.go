@@ -9,11 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
 
 func TestProjectionOfKeyHistoryOutlastsTheDefaultAttempts(t *testing.T) {
+	sample.Heavy(t)
 	const (
 		never = iota
 		declared

@@ -16,6 +16,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/host"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/backup"
@@ -162,6 +163,7 @@ func callsThatFailWithRecovery(ctx context.Context, a *App) map[string]clientCal
 }
 
 func TestClientCallsWaitForRestore(t *testing.T) {
+	sample.Heavy(t)
 	for stage, prefix := range restoreStages {
 		for _, embedded := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s, embedded=%t", stage, embedded), func(t *testing.T) {

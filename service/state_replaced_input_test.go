@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
@@ -235,6 +236,7 @@ func (s *stockSite) sendBackAll() {
 
 // A copy of a failed move may be a dead letter, requeued or waiting, at the backup's point or later.
 func TestRemediesCountExactlyTheMovesOfTheInput(t *testing.T) {
+	sample.Heavy(t)
 	for name, failure := range map[string]error{
 		"dead":    handle.Permanent(errors.New("bug")),
 		"waiting": handle.Later(30*time.Minute, errors.New("outage")),
@@ -272,6 +274,7 @@ func TestRemediesCountExactlyTheMovesOfTheInput(t *testing.T) {
 }
 
 func TestStatePausesAfterInputIsReplacedUntilRebuilt(t *testing.T) {
+	sample.Heavy(t)
 	for name, test := range map[string]struct {
 		replace func(*stockSite)
 		rebuilt int
@@ -333,6 +336,7 @@ func TestStateContinuesAfterRestoreOfBoth(t *testing.T) {
 }
 
 func TestRestoreOfWholeServiceEndsPauseOnlyFromEarlierPoint(t *testing.T) {
+	sample.Heavy(t)
 	for name, newIDs := range map[string]bool{"same IDs": false, "new IDs": true} {
 		t.Run(name, func(t *testing.T) {
 			withStockSites(t, func(s *stockSite) {

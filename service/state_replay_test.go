@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
 )
@@ -57,6 +58,7 @@ func (r *replayedTopic) restore() {
 }
 
 func TestReplayOfATopicThatHasGainedPartitionsWarnsOnce(t *testing.T) {
+	sample.Heavy(t)
 	type steps []func(*replayedTopic)
 	send, grow, restore := (*replayedTopic).send, (*replayedTopic).grow, (*replayedTopic).restore
 	misplace := (*replayedTopic).sendToFirstPartition

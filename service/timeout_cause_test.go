@@ -11,10 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 )
 
 func TestHandlersLogTheOutageBehindATimeout(t *testing.T) {
+	sample.Heavy(t)
 	for cause, settings := range map[string]samsa.TopicConfig{
 		"has no leader":                      {Partitions: 3, Replicas: 1},
 		"fewer replicas in sync than MinISR": {Partitions: 1, Replicas: 3, MinISR: 3},

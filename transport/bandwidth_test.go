@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -203,6 +204,7 @@ func TestBandwidthIsFreedWhenCallIsAborted(t *testing.T) {
 
 // Real timers fire late. That lateness must not accumulate over the queued frames.
 func TestBandwidthLimitHoldsWithRealClock(t *testing.T) {
+	sample.Heavy(t)
 	const frames, size = 500, 1000 // each frame takes 1 ms at 8 Mbit/s
 	network := transport.NewNetwork()
 	network.Bandwidth("", "b", 8*mbit)

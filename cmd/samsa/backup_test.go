@@ -204,6 +204,7 @@ func TestBackupRestoreNeverAdoptsTheArchiveUnasked(t *testing.T) {
 }
 
 func TestBackupRestoreLetsAnApplicationStartDespiteADamagedArchive(t *testing.T) {
+	sample.Heavy(t)
 	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
 		points := archiveOrders(t, "a", "b")
 		require.Contains(t, s.mustRun("backup verify backups -deep"), fmt.Sprint("usable one is point ", points[1].Number))

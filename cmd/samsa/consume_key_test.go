@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 )
 
@@ -117,6 +118,7 @@ func (k *keyedTopics) consumeBoth(flags string, more ...string) string {
 }
 
 func TestConsumeKeyPrintsTheSameWithIndexAsWithScan(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		k := startKeyedTopics(t)
 		var middle string
@@ -183,6 +185,7 @@ func TestConsumeKeyFollowsAfterHistoryWithoutGapsOrDuplicates(t *testing.T) {
 }
 
 func TestConsumeKeyReadsLongHistoryAndScansIfIndexFails(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		k := startKeyedTopics(t)
 		for i := range 30 {
@@ -203,6 +206,7 @@ func TestConsumeKeyReadsLongHistoryAndScansIfIndexFails(t *testing.T) {
 }
 
 func TestConsumeKeyCostDoesNotGrowWithPartition(t *testing.T) {
+	sample.Heavy(t)
 	countReads := func(flags string, fillers int) (reads int64) {
 		synctest.Test(t, func(t *testing.T) {
 			k := startKeyedTopics(t)

@@ -14,12 +14,14 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
 
 func TestDialWithTLSExplainsMisconfiguration(t *testing.T) {
+	sample.Heavy(t)
 	t.Parallel()
 	authority := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	key := signCert(t, authority, authority, nil)
@@ -48,6 +50,7 @@ func TestDialWithTLSExplainsMisconfiguration(t *testing.T) {
 }
 
 func TestCommandsWithoutAnAddressTryTheLocalBroker(t *testing.T) {
+	sample.Heavy(t)
 	t.Setenv("SAMSA_ADDR", "")
 	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
 	var out bytes.Buffer
@@ -61,6 +64,7 @@ func TestCommandsWithoutAnAddressTryTheLocalBroker(t *testing.T) {
 }
 
 func TestDialShowsProgressWhileNoBrokerResponds(t *testing.T) {
+	sample.Heavy(t)
 	t.Parallel()
 	silent := listen(t)
 	defer silent.Close()
@@ -72,6 +76,7 @@ func TestDialShowsProgressWhileNoBrokerResponds(t *testing.T) {
 }
 
 func TestWrongCertificateIsReportedBeforeTheTimeout(t *testing.T) {
+	sample.Heavy(t)
 	t.Parallel()
 	authority := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	dir := issueCert(t, "broker.rides.internal", authority, signCert(t, authority, authority, nil))

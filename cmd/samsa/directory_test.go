@@ -19,6 +19,7 @@ import (
 )
 
 func TestCorruptSegmentIsDumpedReportedAndRepaired(t *testing.T) {
+	sample.Heavy(t)
 	dir := t.TempDir()
 	broker, addr := startBroker(t, samsa.Config{Dir: dir}, tcp.Config{})
 	s := &cliRunner{t: t, addr: addr}

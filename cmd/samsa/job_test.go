@@ -12,12 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport/tcp"
 )
 
 func TestJobsAreListedRunAndCanceled(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := openLocalBroker(t, t.TempDir())
 		requireExit := func(want int, text, line string) {

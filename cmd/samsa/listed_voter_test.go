@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/service/ops/page"
 	"github.com/samsalog/samsa/transport"
@@ -109,6 +110,7 @@ func printedCommand(t *testing.T, text string) string {
 }
 
 func TestListedVotersWarnUntilThePrintedResize(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := startListedCluster(t, 1)
 		c.requireNoWarning()
@@ -134,6 +136,7 @@ func TestListedVotersWarnUntilThePrintedResize(t *testing.T) {
 }
 
 func TestListedVotersDoNotWarnAfterDeliberateChanges(t *testing.T) {
+	sample.Heavy(t)
 	for name, tt := range map[string]struct {
 		commands []string
 		newDisk  bool // of broker 3

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -86,6 +87,7 @@ func (s *cliRunner) requireExit(code int, wantStderr, command string, more ...st
 }
 
 func TestUsageErrorsAreExplained(t *testing.T) {
+	sample.Heavy(t)
 	s := &cliRunner{t: t}
 	for command, wantStderr := range map[string]string{
 		"":                               "",

@@ -6,9 +6,12 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 func TestMistakenArgumentsAreExplained(t *testing.T) {
+	sample.Heavy(t)
 	t.Chdir(t.TempDir())
 	s := &cliRunner{t: t}
 	s.requireExit(2, "write -auto-create=false", "serve -kafka off -auto-create off")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/stretchr/testify/require"
@@ -34,6 +35,7 @@ func (s *pausedStore) List(ctx context.Context, dir, after string) iter.Seq2[bac
 }
 
 func TestServeRecoversBeforeItServesClients(t *testing.T) {
+	sample.Heavy(t)
 	t.Chdir(t.TempDir())
 	args := []string{"-dir", "data", "-backup", "backups", "-backup-interval", "1h"}
 	b := startServe(t, args...).awaitReady()

@@ -96,6 +96,7 @@ $`, "ADDR", `127\.0\.0\.1:[1-9]\d*`), out.String())
 }
 
 func TestLocalClusterKeepsRecordsAfterKillAndStop(t *testing.T) {
+	sample.Heavy(t)
 	dir := t.TempDir()
 	args := []string{"-json", "-local-brokers", "3", "-dir", dir}
 	cluster := startServeFunc(t, func(ctx context.Context, con cli.Console) int {
@@ -154,6 +155,7 @@ func TestLocalClusterClosesOpenBrokersIfAnotherCannotOpen(t *testing.T) {
 }
 
 func TestLocalClusterFailsWithAnyBroker(t *testing.T) {
+	sample.Heavy(t)
 	args := slices.Concat(onFreePorts, []string{"-json", "-local-brokers", "3", "-dir", t.TempDir()})
 	cluster := startServeFunc(t, func(ctx context.Context, con cli.Console) int {
 		code := run(ctx, args, con)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/assert"
@@ -283,6 +284,7 @@ func TestServeExplainsWhyItCannotStart(t *testing.T) {
 }
 
 func TestServeRequiresCertificatesAndLogins(t *testing.T) {
+	sample.Heavy(t)
 	authority := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	key := signCert(t, authority, authority, nil)
 	const name = "broker.rides.internal"

@@ -9,11 +9,13 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
 
 func TestTopicsAreCreatedShownAndDeleted(t *testing.T) {
+	sample.Heavy(t)
 	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
 	s := &cliRunner{t: t, addr: addr}
 	require.Empty(t, s.mustRun("topic list"))
@@ -64,6 +66,7 @@ func TestTopicSegmentAndCompactionSettingsRoundTrip(t *testing.T) {
 
 // Without a controller, the remaining broker does not learn that a leader is down.
 func TestTopicShowPrintsPartialResultWhileLeaderIsDown(t *testing.T) {
+	sample.Heavy(t)
 	t.Parallel()
 	first, addr := startBroker(t, samsa.Config{}, tcp.Config{})
 	second, addr := startBroker(t, samsa.Config{ID: 2, Voters: []samsa.Voter{{ID: 1, Addr: addr}}}, tcp.Config{})

@@ -76,6 +76,7 @@ func TestRedeliveryFetchesTrimmedRecordsAgain(t *testing.T) {
 
 // The application pauses each partition after a few records, and the buffers do not fit together.
 func TestTrimmedBuffersDeliverEachRecordOnce(t *testing.T) {
+	sample.Heavy(t)
 	const partitions, bufferBytes = 12, 1000
 	sample.Seeds(t, 1, sample.Of(400), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -121,6 +122,7 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 }
 
 func TestEveryRequestNeedsExactlyTheACLsOfItsRule(t *testing.T) {
+	sample.Heavy(t)
 	for _, m := range protocol.Methods() {
 		covered := protocol.ForBrokersOnly(m.Kind)
 		for i, rule := range aclRules(partition.ID{}, partition.ID{}) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -28,6 +29,7 @@ func commitErrorCode(t *testing.T, c *conn, group, member string) int16 {
 }
 
 func TestGroupRequestsFailAfterPermissionIsRevoked(t *testing.T) {
+	sample.Heavy(t)
 	for _, protocol := range []string{"range", "assigned by a client"} {
 		var revoked atomic.Bool
 		c := newTestConn(t, Config{Authorize: func(samsa.Request) error {
@@ -48,6 +50,7 @@ func TestGroupRequestsFailAfterPermissionIsRevoked(t *testing.T) {
 }
 
 func TestGroupRequestsRejectOrTruncateLongNames(t *testing.T) {
+	sample.Heavy(t)
 	ctx, c, long := t.Context(), newTestConn(t, Config{}), strings.Repeat("x", 300)
 	require.Equal(t, errcode.InvalidGroupID, commitErrorCode(t, c, long, ""))
 	require.Equal(t, errcode.UnknownMemberID, commitErrorCode(t, c, "g", long))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -121,6 +122,7 @@ func (r *joinReader) fetchUntil(topic string, offset int64) {
 }
 
 func TestFetchSessionReportsPricesBeforeALaterOrder(t *testing.T) {
+	sample.Heavy(t)
 	withJoinReader(t, func(t *testing.T, r *joinReader) {
 		var prices int64
 		r.onRecords = func(topic string) {
@@ -141,6 +143,7 @@ func TestFetchSessionReportsPricesBeforeALaterOrder(t *testing.T) {
 }
 
 func TestFetchSessionReportsEachMovedEndOnce(t *testing.T) {
+	sample.Heavy(t)
 	withJoinReader(t, func(t *testing.T, r *joinReader) {
 		backlogs := r.topics[2:]
 		for _, topic := range backlogs {
@@ -160,6 +163,7 @@ func TestFetchSessionReportsEachMovedEndOnce(t *testing.T) {
 }
 
 func TestFetchSessionReportsEndOfAddedPartitionBeforeRecords(t *testing.T) {
+	sample.Heavy(t)
 	withJoinReader(t, func(t *testing.T, r *joinReader) {
 		require.NoError(t, r.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "added", Partitions: 1}))
 		r.produce("added", 300, 200)

@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 // A slowReader is a reader that sleeps for its duration in each Read.
@@ -25,6 +27,7 @@ func (s slowReader) Read(b []byte) (int, error) {
 }
 
 func TestConcurrentRequestsNeverDeadlockOnMemoryBudget(t *testing.T) {
+	sample.Heavy(t)
 	const size = 1 << 20
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
@@ -75,6 +76,7 @@ func newProduceRequest(version int16, topics, partitions int) *kmsg.ProduceReque
 }
 
 func TestProduceTopicsAndPartitionsAreCountedBeforeDecoding(t *testing.T) {
+	sample.Heavy(t)
 	id := "x"
 	for v := int16(minProduceVersion); v <= 11; v++ {
 		for _, transaction := range []*string{nil, &id} {

@@ -156,6 +156,7 @@ func TestReplaySurvivesCrashAtEveryFileOperation(t *testing.T) {
 }
 
 func TestFlushSurvivesFullDiskAtEveryFileOperation(t *testing.T) {
+	sample.Heavy(t)
 	forEachSeed(t, 200, func(t *testing.T, rng *rand.Rand) {
 		b := newBroker(t, 3, 3000, journal.Config{GenerationBytes: 1500})
 		b.bufferAtRandom(rng)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/journal"
 	"github.com/samsalog/samsa/log/logtest"
@@ -342,6 +343,7 @@ func TestLogThatIsClosedUnwrittenKeepsItsEntriesUntilItIsRemoved(t *testing.T) {
 }
 
 func TestLogsSurviveFailedLateWritesAtRandom(t *testing.T) {
+	sample.Heavy(t)
 	forEachSeed(t, 200, func(t *testing.T, rng *rand.Rand) {
 		b := newBroker(t, 3, 6000, journal.Config{GenerationBytes: 4000})
 		b.reserve.limit.Store(1 << 20)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
@@ -111,6 +112,7 @@ func (n *dirModel) applyRandomChange(t *testing.T, d *logtest.Disk, rng *rand.Ra
 // After any sequence of creates, renames and removes, including some during a sync, the underlying
 // FS holds exactly the files that are visible or that a power failure could restore.
 func TestUnderlyingFSKeepsOnlyVisibleOrRestorableFiles(t *testing.T) {
+	sample.Heavy(t)
 	for seed := range int64(30) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewSource(seed))

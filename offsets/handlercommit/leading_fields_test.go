@@ -5,11 +5,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition/topics/deadletter"
 )
 
 func TestWaitStartsYieldToRecordsInFullMetadata(t *testing.T) {
+	sample.Heavy(t)
 	s := State{WaitStarts: WaitStarts{Outage: 1 << 31, Mismatch: 1 << 31}}
 	for len(s.Encode(0)) < MaxBytes-4 || s.Encode(0)[2] <= '\r' {
 		s.Unfinished = append(s.Unfinished, Record{Offset: s.NextOffset})

@@ -25,7 +25,7 @@ import (
 //	BOUNDED  a change log stays within its limit
 func TestModelViewEqualsCompleteMetadata(t *testing.T) {
 	partials := 0
-	started := sample.Seeds(t, 1, sample.Of(400), func(t *testing.T, seed uint64) {
+	started := sample.Seeds(t, 1, sample.Of(100), func(t *testing.T, seed uint64) {
 		m := newModel(t, seed)
 		for range 400 {
 			m.step()

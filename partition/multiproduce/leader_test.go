@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -276,6 +277,7 @@ func (n *stalledNode) Produce(ctx context.Context, _ partition.ProduceRequest, _
 }
 
 func TestFloodOfStalledPartsStaysWithinBudget(t *testing.T) {
+	sample.Heavy(t)
 	for buffers, limit := range map[bool]int{true: maxBudgetBytes / partBytes, false: maxBudgetBytes / workerBytes} {
 		synctest.Test(t, func(t *testing.T) {
 			const requests = 2 * maxBudgetBytes / partBytes / MaxParts

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -165,6 +166,7 @@ func TestFailedBatchIsKeptForResendsOnlyAfterACallbackHasMetAFullBuffer(t *testi
 }
 
 func TestCallbacksResendThroughAnOutageWithinTheBuffer(t *testing.T) {
+	sample.Heavy(t)
 	const bufferBytes, outage = 256 << 10, 6 * time.Minute
 	for _, tc := range []struct{ partitions, valueBytes, records int }{
 		{1, 10, 10_000}, {1, 10_000, 200}, {12, 10, 10_000}, {12, 10_000, 200}, {30, 1000, 1000},

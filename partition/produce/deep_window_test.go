@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/window"
@@ -60,6 +61,7 @@ func (c *sharedLinkCluster) importEvents(t *testing.T, cfg Config, megabytes int
 }
 
 func TestDeepWindowHasTheBytesOfAnOrdinaryOne(t *testing.T) {
+	sample.Heavy(t)
 	for _, tc := range []struct {
 		deepWindow       bool
 		batchBytes, want int

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -38,6 +39,7 @@ func newAdapter(ctx context.Context, p *Producer) Receiver {
 }
 
 func TestFullBufferOfSmallRecordsStaysNearBufferBytes(t *testing.T) {
+	sample.Heavy(t)
 	const bufferBytes = 8 << 20
 	send := func(ctx context.Context, p *Producer) { p.Send(ctx, newRecord("a"), newAdapter(ctx, p)) }
 	for name, tc := range map[string]struct {

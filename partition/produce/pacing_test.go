@@ -54,6 +54,7 @@ func (c *slowLinkCluster) Produce(ctx context.Context, _ partition.ProduceReques
 // the first two batches is too large, wherever the scheduler splits them. The producer finds a batch
 // size that arrives in time, and warns once.
 func TestBatchSizeAdaptsToSlowLink(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowLinkCluster{bytesPerSecond: 40_000}
 		var logOutput bytes.Buffer

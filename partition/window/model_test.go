@@ -270,7 +270,7 @@ func runModelWithSeed(t *testing.T, seed uint64) []*modelBatch {
 
 func TestModelProducerNeverDuplicatesOrReordersBatches(t *testing.T) {
 	written, unknown := 0, 0
-	seeds := sample.Seeds(t, 1, sample.Of(3000), func(t *testing.T, seed uint64) {
+	seeds := sample.Seeds(t, 1, sample.Of(600), func(t *testing.T, seed uint64) {
 		for _, s := range runModelWithSeed(t, seed) {
 			if s.lastAttemptResult == Written {
 				written++

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -194,6 +195,7 @@ func TestSmallResponsesDoNotClearALink(t *testing.T) {
 
 // A controller that saw one link as reachable and the other as unreachable would move a leader in vain.
 func TestLinksThatFailAndHealTogetherNeverDiffer(t *testing.T) {
+	sample.Heavy(t)
 	const step = 100 * time.Millisecond
 	for _, broken := range []path{refusing, silent} {
 		for phase := time.Duration(0); phase < timeout; phase += 3 * step {

@@ -7,11 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 )
 
 // Each case starts from three active brokers.
 func TestControllerRegistersFencesAndUnfencesBrokers(t *testing.T) {
+	sample.Heavy(t)
 	tests := []struct {
 		name string
 		run  func(t *testing.T, k *cluster)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/base/wire"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/connectivity"
 )
@@ -66,6 +67,7 @@ func (k *cluster) runWithLinks(d time.Duration, links connectivity.Graph) {
 }
 
 func TestCutOffLeaderIsReplacedOnlyIfThatHelps(t *testing.T) {
+	sample.Heavy(t)
 	with := func(links connectivity.Graph, id partition.BrokerID, r *connectivity.Report) connectivity.Graph {
 		links[id] = r
 		return links

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -121,6 +122,7 @@ func TestDefaultReplicationFactorCountsUnregisteredVoters(t *testing.T) {
 
 // The changes to ten thousand partitions are split into entries of bounded size.
 func TestMetadataLogEntrySizeIsBounded(t *testing.T) {
+	sample.Heavy(t)
 	k := newClusterWithBrokers(t, 3)
 	for i := range 4 {
 		k.createTopic(partition.TopicConfig{Name: fmt.Sprint("topic", i), Partitions: 2500})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/log/removal"
@@ -107,6 +108,7 @@ func TestReplicaNeverReusesADirectoryUnderRemoval(t *testing.T) {
 // A replica deletes a segment, is removed and moves back. The process dies at each disk call in turn. In half of the
 // runs, a second process continues before the power fails. In half of each, the worker runs as early as it can.
 func TestQueuedRemovalSurvivesACrashAtAnyPoint(t *testing.T) {
+	sample.Heavy(t)
 	for seed := range int64(24) {
 		for call, finished := 1, false; !finished; call++ {
 			finished = true // if the subtest fails, or is not selected

@@ -45,6 +45,7 @@ func newPartitionLabels(topic byte) []Label {
 // The power fails at each disk call in turn while replicas are created and written to. Flushed
 // records must survive, and a replica that was never listed must not count as damaged.
 func TestConcurrentReplicaCreationSurvivesCrashAtAnyPoint(t *testing.T) {
+	sample.Heavy(t)
 	for seed := range int64(sample.Of(300)) {
 		for n := 1; createAndCrash(t, n, seed); n++ {
 		}
@@ -91,6 +92,7 @@ func createAndCrash(t *testing.T, n int, seed int64) (crashed bool) {
 // The power fails at each disk call in turn while replicas are removed. The next start finishes the
 // removal, so that each replica is either intact or gone.
 func TestConcurrentReplicaRemovalSurvivesCrashAtAnyPoint(t *testing.T) {
+	sample.Heavy(t)
 	for seed := range int64(sample.Of(300)) {
 		for n := 1; removeManyAndCrash(t, n, seed); n++ {
 		}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
@@ -36,6 +37,7 @@ func TestCompactionThatOutlastsEachRunDoesNotStarveOthers(t *testing.T) {
 
 // A compaction may take hours. Retention of other topics must continue meanwhile.
 func TestRetentionIsNotBlockedByCompaction(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		compacted := c.createTopic(partition.TopicConfig{Name: "compacted", Compact: true})

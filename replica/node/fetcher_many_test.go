@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -59,6 +60,7 @@ func (c *activeCluster) followersHaveHighWatermark(id partition.ID) bool {
 }
 
 func TestFetchListsOnlyChangedPartitionsIfManyAreActive(t *testing.T) {
+	sample.Heavy(t)
 	for name, tt := range map[string]struct {
 		partitions int
 		listed     int // by the largest request
@@ -90,6 +92,7 @@ func TestFetchListsOnlyChangedPartitionsIfManyAreActive(t *testing.T) {
 }
 
 func TestSessionDefersHighWatermarkUntilNextRecordsOrShortDelay(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newActiveCluster(t, manyPartitions)
 		first, second := c.ids[0], c.ids[1]

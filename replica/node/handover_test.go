@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/transport"
@@ -50,6 +51,7 @@ func TestPrepareSuccessorsLimitsWaitForSilentFollowers(t *testing.T) {
 
 // With many active partitions, a fetch lists only those that have changed.
 func TestPrepareSuccessorsWaitsOnlyForDelayedHighWatermarks(t *testing.T) {
+	sample.Heavy(t)
 	for _, partitions := range []int{manyPartitions - 1, manyPartitions} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newActiveClusterWithMinISR(t, partitions, 3)

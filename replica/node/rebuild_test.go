@@ -146,6 +146,7 @@ func (w *damageFixture) follower() partition.BrokerID {
 // Each case damages one or more replicas in a different way, and then produces more records. All
 // replicas must recover without intervention, and end up identical.
 func TestDamagedReplicaIsRebuilt(t *testing.T) {
+	sample.Heavy(t)
 	for _, tt := range []struct {
 		name string
 		run  func(w *damageFixture)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
@@ -175,6 +176,7 @@ func TestScrubIsNotHeldByBusyPartition(t *testing.T) {
 }
 
 func TestDailyScrubOfSmallBrokerWritesNothing(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newScrubFixture(t, 1, 50)
 		f.startAndScrub(time.Minute)

@@ -339,6 +339,7 @@ func TestVotersRestoreStateFromSnapshotsAfterRestart(t *testing.T) {
 // During a snapshot transfer the receiver crashes, the sender crashes, or the network drops all
 // messages. The receiver must eventually get a snapshot.
 func TestInterruptedSnapshotTransferIsRetried(t *testing.T) {
+	sample.Heavy(t)
 	for _, who := range []string{"receiver", "sender", "nobody"} {
 		t.Run(who, func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 15)

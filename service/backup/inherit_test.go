@@ -21,6 +21,7 @@ func (f *fixture) withStore(store backup.Store) *fixture {
 }
 
 func TestSecondArchiveContinuesAfterRecovery(t *testing.T) {
+	sample.Heavy(t)
 	for _, state := range []string{"behind", "equal", "ahead"} {
 		t.Run(state, func(t *testing.T) {
 			run(t, func(f *fixture) {

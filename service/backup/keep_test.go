@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
@@ -109,6 +110,7 @@ func TestKeepSurvivesARecovery(t *testing.T) {
 
 // Once stores no Keep, so its archive is like that of a release up to 0.7.0.
 func TestLongArchiveWithoutStoredKeepIsNotPruned(t *testing.T) {
+	sample.Heavy(t)
 	runKeepTest(t, func(f *fixture) {
 		f.writeDaily(12, f.onceWithKeep, -1)
 		f.writeDaily(1, f.onceWithKeep, 0)
@@ -129,6 +131,7 @@ func TestLongArchiveWithoutStoredKeepIsNotPruned(t *testing.T) {
 }
 
 func TestPauseDoesNotStopPruningOfADefaultArchive(t *testing.T) {
+	sample.Heavy(t)
 	for _, pause := range []time.Duration{2 * oneDay, 6 * oneDay, 30 * oneDay} {
 		runKeepTest(t, func(f *fixture) {
 			f.writeDaily(9, f.onceWithKeep, 0)
@@ -149,6 +152,7 @@ func TestPauseDoesNotStopPruningOfADefaultArchive(t *testing.T) {
 
 // With a long interval, the first round that trusts the clock comes much more than a day after the pause.
 func TestRestartAfterAPauseDoesNotStopPruningOfADefaultArchive(t *testing.T) {
+	sample.Heavy(t)
 	runKeepTest(t, func(f *fixture) {
 		f.writeDaily(3, f.onceWithKeep, 0)
 		time.Sleep(30 * oneDay)
@@ -222,6 +226,7 @@ func TestForeignRunStoresNoKeep(t *testing.T) {
 }
 
 func TestSleepingBackupPrunesToAKeepThatWasStoredAfterItsStart(t *testing.T) {
+	sample.Heavy(t)
 	runKeepTest(t, func(f *fixture) {
 		store := struct {
 			backup.Store

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 	"github.com/samsalog/samsa/transport"
@@ -70,6 +71,7 @@ func (f *fixture) newestLease() archive.Lease {
 }
 
 func TestRestartAfterLostInstanceDoesNotPauseBackup(t *testing.T) {
+	sample.Heavy(t)
 	run(t, func(f *fixture) {
 		survivors, dirs := f.startAndLoseInstance()
 		for _, in := range survivors {
@@ -85,6 +87,7 @@ func TestRestartAfterLostInstanceDoesNotPauseBackup(t *testing.T) {
 }
 
 func TestCloneDoesNotWriteArchiveAfterLostInstance(t *testing.T) {
+	sample.Heavy(t)
 	run(t, func(f *fixture) {
 		survivors, dirs := f.startAndLoseInstance()
 		require.NoError(f, survivors[0].stop()) // one running writer is enough

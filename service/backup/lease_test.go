@@ -117,6 +117,7 @@ func TestLeaseLastsUntilAllWritersHaveStopped(t *testing.T) {
 }
 
 func TestOwnerRestartsWhileAnotherClusterKeepsTrying(t *testing.T) {
+	sample.Heavy(t)
 	for name, beforeStop := range map[string]time.Duration{"waiting": 2 * time.Second, "refused before": 15 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(f *fixture) {
@@ -164,6 +165,7 @@ func TestOwnerThatReturnsDuringRestoreKeepsArchive(t *testing.T) {
 }
 
 func TestCloneDoesNotWriteArchive(t *testing.T) {
+	sample.Heavy(t)
 	for name, live := range map[string]bool{"of a stopped broker": false, "of a running broker": true} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(f *fixture) {
@@ -201,6 +203,7 @@ func TestCloneDoesNotWriteArchive(t *testing.T) {
 }
 
 func TestRunContinuesAfterRestart(t *testing.T) {
+	sample.Heavy(t)
 	for name, tc := range map[string]struct{ crash, move, waits bool }{
 		"crash":          {crash: true, waits: runtime.GOOS != "linux"},
 		"move":           {move: true},

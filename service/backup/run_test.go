@@ -39,6 +39,7 @@ func (f *fixture) staleBackups() int {
 }
 
 func TestRunWritesTwoObjectsPerChangeAndNothingWhenIdle(t *testing.T) {
+	sample.Heavy(t)
 	run(t, func(f *fixture) {
 		f.create(samsa.TopicConfig{Name: "orders", Partitions: 8}, samsa.TopicConfig{Name: "prices", Compact: true})
 		cfg := backup.Config{Keep: 10 * time.Minute}
@@ -272,6 +273,7 @@ func TestRecordsDeletedBeforeBackupAreReported(t *testing.T) {
 }
 
 func TestPruningBoundsArchiveAndErasesDeletedRecords(t *testing.T) {
+	sample.Heavy(t)
 	run(t, func(f *fixture) {
 		f.create(
 			samsa.TopicConfig{Name: "orders", Retention: -1}, samsa.TopicConfig{Name: "doomed"},
@@ -329,6 +331,7 @@ func TestHungStoreBlocksNeitherStartNorShutdown(t *testing.T) {
 }
 
 func TestWriterThatCannotReachAPartitionYieldsToOneThatCan(t *testing.T) {
+	sample.Heavy(t)
 	run(t, func(f *fixture) {
 		c := f.newCluster(3)
 		c.create(samsa.TopicConfig{Name: "orders", Partitions: 3})

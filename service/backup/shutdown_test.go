@@ -200,6 +200,7 @@ func (f *fixture) moveLeaderContinuously() (stop func()) {
 }
 
 func TestLastPointIsRepeatedAfterLeaderChanges(t *testing.T) {
+	sample.Heavy(t)
 	run(t, func(f *fixture) {
 		c := f.newCluster(3)
 		c.client = c.cluster.Broker(3).Client()

@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sysmem"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/transport"
 )
@@ -60,6 +61,7 @@ func dialBacklog(t *testing.T) (*samsa.Client, *atomic.Int64) {
 }
 
 func TestOnlyConsumersOfHandlersShrinkTheirBuffers(t *testing.T) {
+	sample.Heavy(t)
 	newHandlerConsumer := func(c *samsa.Client, cfg samsa.ConsumerConfig) (*samsa.Consumer, error) {
 		return unexported.NewHandlerConsumer(c, cfg, cluster.ConsumerInternals{})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -51,6 +52,7 @@ func twoAttemptsConfig(maxOutage time.Duration) handle.Config {
 }
 
 func TestRouteWaitsForItsOutageWhileAnotherSucceeds(t *testing.T) {
+	sample.Heavy(t)
 	withFixture(t, func(f *fixture) {
 		const records = 400 // most move to the wait topic
 		f.produce(ofKind("mail", numbered(records, strconv.Itoa)...)...)

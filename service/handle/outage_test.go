@@ -87,6 +87,7 @@ func TestRestartsDuringOutageAddNoDeadLetters(t *testing.T) {
 }
 
 func TestRetryIsNotHeldUpByLastAttemptsOfOtherKeys(t *testing.T) {
+	sample.Heavy(t)
 	withFixture(t, func(f *fixture) {
 		f.produce(numbered(1000, strconv.Itoa)...)
 		cfg := mailGroupConfig("orders")

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -149,6 +150,7 @@ func (j *longJobs) probe() {
 }
 
 func TestRebalanceDelaysOnlyMovingPartitions(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "long", func(j *longJobs) {
 		j.join("first", j.client)
 		j.join("second", j.client)
@@ -165,6 +167,7 @@ func TestRebalanceDelaysOnlyMovingPartitions(t *testing.T) {
 }
 
 func TestSecondRebalanceDuringGraceCancelsNoJob(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "long", func(j *longJobs) {
 		j.join("first", j.client)
 		j.join("others", j.client)
@@ -178,6 +181,7 @@ func TestSecondRebalanceDuringGraceCancelsNoJob(t *testing.T) {
 }
 
 func TestMovingPartitionsReturnIfNewMemberLeavesDuringGrace(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "long", func(j *longJobs) {
 		j.join("first", j.client)
 		require.NoError(j, j.join("second", j.client)())
@@ -190,6 +194,7 @@ func TestMovingPartitionsReturnIfNewMemberLeavesDuringGrace(t *testing.T) {
 }
 
 func TestLostSessionDuringGraceCancelsJobsBeforeTheyMove(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "long", func(j *longJobs) {
 		j.join("first", j.cluster.Broker(1).Client())
 		j.join("second", j.cluster.Broker(2).Client())
@@ -206,6 +211,7 @@ func TestLostSessionDuringGraceCancelsJobsBeforeTheyMove(t *testing.T) {
 }
 
 func TestBrokerFailuresDuringGraceCancelNoJob(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "long", func(j *longJobs) {
 		j.join("first", j.client)
 		j.join("second", j.client)
@@ -222,6 +228,7 @@ func TestBrokerFailuresDuringGraceCancelNoJob(t *testing.T) {
 }
 
 func TestStopDuringGraceAppliesStopGrace(t *testing.T) {
+	sample.Heavy(t)
 	for stopGrace, want := range map[time.Duration]map[string]int{
 		time.Second: {"first canceled long": 6, "second finished long": 6},
 		time.Hour:   {"first finished long": 6},
@@ -254,6 +261,7 @@ func TestStopDuringGraceDoesNotWaitForStuckHandlers(t *testing.T) {
 }
 
 func TestStuckHandlersOfMovingPartitionsGetGraceOnlyOnce(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "stuck", func(j *longJobs) {
 		j.join("first", j.client)
 		j.join("second", j.client)
@@ -267,6 +275,7 @@ func TestStuckHandlersOfMovingPartitionsGetGraceOnlyOnce(t *testing.T) {
 }
 
 func TestClientClosedDuringGraceCancelsJobsBeforeTheyMove(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "long", func(j *longJobs) {
 		client, err := j.cluster.Dial(j.Context())
 		require.NoError(j, err)
@@ -286,6 +295,7 @@ func TestClientClosedDuringGraceCancelsJobsBeforeTheyMove(t *testing.T) {
 }
 
 func TestDiscardedOutputDuringGraceReloadsOnlyPartitionsThatStay(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "long", func(j *longJobs) {
 		j.createTopics(samsa.TopicConfig{Name: "doomed"})
 		j.sendToEachPartition("doomed")

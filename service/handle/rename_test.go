@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
@@ -45,6 +46,7 @@ func (f *fixture) handleAsMail(value string) {
 }
 
 func TestRollingRenameAndRollbackHandleEachRecordOnce(t *testing.T) {
+	sample.Heavy(t)
 	for _, start := range []samsa.Start{samsa.StartEarliest, samsa.StartLatest} {
 		withFixture(t, func(f *fixture) {
 			require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 3))

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/jobs"
@@ -38,6 +39,7 @@ func (j *longJobs) stopInBackground(stop func() error) (wait func()) {
 }
 
 func TestLongJobHoldsOnlyItsPartitionInARebalance(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "first", func(j *longJobs) {
 		j.join("first", j.client)
 		j.sendTo(longJobPartitions-1, "long") // the assignor moves the last partitions
@@ -51,6 +53,7 @@ func TestLongJobHoldsOnlyItsPartitionInARebalance(t *testing.T) {
 
 // The job outlasts both Grace and the rebalance timeout.
 func TestLongJobHoldsOnlyItsPartitionInAStop(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "first", func(j *longJobs) {
 		j.cfg.Grace, j.cfg.Consumer.RebalanceTimeout, j.cfg.StopGrace = 0, 0, longGrace
 		stop := j.join("first", j.client)
@@ -67,6 +70,7 @@ func TestLongJobHoldsOnlyItsPartitionInAStop(t *testing.T) {
 }
 
 func TestStoppingMemberWithInstanceIDReleasesNothing(t *testing.T) {
+	sample.Heavy(t)
 	withLongJobs(t, "first", func(j *longJobs) {
 		j.cfg.Consumer.InstanceID = "a"
 		stop := j.join("first", j.client)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -71,6 +72,7 @@ func TestScheduledRecordWaitsForAYear(t *testing.T) {
 
 // The index has room for 200 of the records, and finds the others by scanning the wait topic.
 func TestScheduledRecordsBeyondTheIndexStartOnTime(t *testing.T) {
+	sample.Heavy(t)
 	handle.LimitScheduledIndex(t, 200)
 	withFixture(t, func(f *fixture) {
 		const records = 1000

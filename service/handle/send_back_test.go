@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/jobs"
@@ -64,6 +65,7 @@ func atEachMoment(t *testing.T, test func(f *fixture, letters []handle.Letter, t
 }
 
 func TestInterruptedSendBackCanBeRepeatedAtOnce(t *testing.T) {
+	sample.Heavy(t)
 	for _, readUncommitted := range []bool{false, true} {
 		atEachMoment(t, func(f *fixture, letters []handle.Letter, timeout time.Duration) bool {
 			cfg := mailGroupConfig("orders")
@@ -86,6 +88,7 @@ func TestInterruptedSendBackCanBeRepeatedAtOnce(t *testing.T) {
 }
 
 func TestSendBackCanBeRepeatedAfterCallerIsKilled(t *testing.T) {
+	sample.Heavy(t)
 	atEachMoment(t, func(f *fixture, letters []handle.Letter, timeout time.Duration) bool {
 		caller := f.dialAnother()
 		result := make(chan error, 1)

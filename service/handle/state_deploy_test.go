@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 // requireBalance checks that all members have equally many of the first n partitions of "orders".
@@ -26,6 +27,7 @@ func (f *fixture) requireBalance(n int) {
 }
 
 func TestRollingDeployAddsAndRemovesState(t *testing.T) {
+	sample.Heavy(t)
 	withStateFixtures(t, func(f *fixture) {
 		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 6))
 		var withoutState atomic.Int64

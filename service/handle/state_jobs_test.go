@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
@@ -18,6 +19,7 @@ import (
 )
 
 func TestSustainedHotKeyKeepsItsOrderAndRate(t *testing.T) {
+	sample.Heavy(t)
 	const records, perRecord = 4000, 10 * time.Millisecond
 	withStateFixtures(t, func(f *fixture) {
 		var recs []samsa.Record
@@ -45,6 +47,7 @@ func TestSustainedHotKeyKeepsItsOrderAndRate(t *testing.T) {
 }
 
 func TestCanceledJobsLeaveNoTraceInState(t *testing.T) {
+	sample.Heavy(t)
 	for _, state := range []jobs.State{jobs.Running, jobs.Retrying} {
 		for _, forwarded := range []bool{false, true} {
 			withStateFixtures(t, func(f *fixture) {

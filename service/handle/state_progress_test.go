@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
@@ -107,6 +108,7 @@ func (f *fixture) leaveWaitingRecords(n int) {
 }
 
 func TestStateRepeatsNoRecordWithoutItsWaitTopic(t *testing.T) {
+	sample.Heavy(t)
 	const few, many = 3, 5000 // a commit lists a few waiting records
 	wait := topics.WaitTopic("mail", "orders")
 	t.Run("deleted with few records", func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -203,6 +204,7 @@ func TestStateForwardsToHomeWithoutRecords(t *testing.T) {
 }
 
 func TestStateCountsDeadLetterOnce(t *testing.T) {
+	sample.Heavy(t)
 	for _, partitions := range []int{1, 4} {
 		withStateFixtures(t, func(f *fixture) {
 			require.NoError(f, f.client.AddPartitions(f.Context(), "orders", partitions))

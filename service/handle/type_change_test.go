@@ -60,6 +60,7 @@ func (f *fixture) joinSilently(topic string) {
 }
 
 func TestNewFormatWaitsWithItsKeyForTheNewBuild(t *testing.T) {
+	sample.Heavy(t)
 	routed := func(f *fixture, routes ...handle.Route) handle.Func {
 		mux, err := handle.NewMux(routes...)
 		require.NoError(f, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -23,6 +24,7 @@ func (f *fixture) produceToKeys(n int, amount string) {
 }
 
 func TestStateReachesDeletionsBehindRecordsThatWaitForSpace(t *testing.T) {
+	sample.Heavy(t)
 	const keys, maxKeys = 1500, 50
 	handle.LimitWaitingRecords(t, 100, 2*keys)
 	withFixture(t, func(f *fixture) {
@@ -47,6 +49,7 @@ func TestStateReachesDeletionsBehindRecordsThatWaitForSpace(t *testing.T) {
 }
 
 func TestStateWithoutDeletionsStopsAtItsLimits(t *testing.T) {
+	sample.Heavy(t)
 	const keys, maxKeys, budget, reserve = 3000, 50, 100, 1000
 	handle.LimitWaitingRecords(t, budget, reserve)
 	withFixture(t, func(f *fixture) {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -47,6 +48,7 @@ func timeUntil(finished *atomic.Int64, n int64) time.Duration {
 }
 
 func TestWaitLogLoadsOverdueRetriesAsFastInAnyOrder(t *testing.T) {
+	sample.Heavy(t)
 	const n = 2000
 	drain := func(step int) (took time.Duration) {
 		withFixture(t, func(f *fixture) {
@@ -92,6 +94,7 @@ func (f *fixture) startWithWaitingRecords(finished *atomic.Int64, n int, wait ti
 }
 
 func TestWaitLogIsReadBeforeItsPartitionMoves(t *testing.T) {
+	sample.Heavy(t)
 	withFixture(t, func(f *fixture) {
 		const n = 3000
 		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 2))

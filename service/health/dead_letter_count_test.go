@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/partition/topics/deadletter"
 	"github.com/samsalog/samsa/samsatest"
@@ -62,6 +63,7 @@ func TestDeadLettersAreCountedAgainOnlyAfterAChange(t *testing.T) {
 }
 
 func TestDeletedDeadLettersOfALargeTopicAreNotRead(t *testing.T) {
+	sample.Heavy(t)
 	const indexedFrom = 4097 // offsets
 	for name, test := range map[string]struct {
 		stored, dropped int

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/ops"
 )
@@ -170,6 +171,7 @@ func TestLagAgeSkipsCompactedRecords(t *testing.T) {
 
 // The first 200 topics get a time series each, and the remaining ones share the label "_other".
 func TestMetricsLimitTopicLabelCardinality(t *testing.T) {
+	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		client := samsatest.Start(t, 1).Client()
 		cfg := samsa.ConsumerConfig{Group: "mail"}

@@ -394,6 +394,7 @@ func (c *bitFlipConn) Read(b []byte) (int, error) {
 // However a connection breaks, the result of a call must be accurate: a refused request never
 // reached the handler, a successful one did, and none reached it twice.
 func TestCallErrorsReportWhetherRequestWasHandled(t *testing.T) {
+	sample.Heavy(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	t.Run("torn", func(t *testing.T) {
 		checkCallResults(t, 20_000, func(c net.Conn) net.Conn {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -50,6 +51,7 @@ func blockingHandler(begun chan<- struct{}, ended chan<- error) transport.Handle
 }
 
 func TestHandlerBlockingReaderGoroutineDoesNotDelayOtherRequests(t *testing.T) {
+	sample.Heavy(t)
 	begun, ended := make(chan struct{}, 1), make(chan error, 1)
 	n, at := warmedUpClient(t, noTimeoutsConfig, blockingHandler(begun, ended))
 	for range 20 {
@@ -124,6 +126,7 @@ func TestPollerDetectsClosedConnection(t *testing.T) {
 // A silent caller must be detected even while the connection's reader is running the handler
 // inline.
 func TestUnresponsiveCallerIsDetectedWhileHandlerRuns(t *testing.T) {
+	sample.Heavy(t)
 	const silence = 300 * time.Millisecond
 	ended := make(chan error, 1)
 	_, at := warmedUpClient(t, Config{Silence: silence}, blockingHandler(make(chan struct{}, 1), ended))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/transporttest"
 )
@@ -33,4 +34,7 @@ func newPlaintextTransport(t *testing.T) transport.Transport {
 	return loopbackTransport{tr}
 }
 
-func TestTCPPassesConformanceSuite(t *testing.T) { transporttest.Run(t, newPlaintextTransport) }
+func TestTCPPassesConformanceSuite(t *testing.T) {
+	sample.Heavy(t)
+	transporttest.Run(t, newPlaintextTransport)
+}

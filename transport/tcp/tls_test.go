@@ -14,11 +14,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
 func TestTCPPassesConformanceSuiteWithTLS(t *testing.T) {
+	sample.Heavy(t)
 	ca := newTestCA(t)
 	cfg := mutualTLSConfig(ca, ca.issue("127.0.0.1"))
 	transporttest.Run(t, func(t *testing.T) transport.Transport { return loopbackTransport{mustNew(t, cfg)} })

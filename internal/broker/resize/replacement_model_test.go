@@ -128,6 +128,7 @@ func (m *lossModel) layout() map[partition.ID]ids {
 // Each seed is a year in which machines are lost, and return at any step with or without their disks,
 // while the controller changes and steps get lost.
 func TestRandomLossesAreRepairedAndLeaveNoTrace(t *testing.T) {
+	sample.Heavy(t)
 	for seed := range uint64(sample.Of(400)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runRandomLosses(t, rand.New(rand.NewPCG(seed, 0))) })
 	}

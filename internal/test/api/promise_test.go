@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa/internal/test/promise"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,6 +37,7 @@ const (
 var recordRelease = flag.String("record", "", "record the promised API as that of this release")
 
 func TestPromisedAPIStaysOrHasUpgradeSteps(t *testing.T) {
+	sample.Heavy(t)
 	src := loadSource(t)
 	if *recordRelease != "" {
 		entries := promisedAPI(src)
@@ -53,6 +55,7 @@ func TestPromisedAPIStaysOrHasUpgradeSteps(t *testing.T) {
 }
 
 func TestRootCommentListsThePromisedPackages(t *testing.T) {
+	sample.Heavy(t)
 	src := loadSource(t)
 	_, section, _ := strings.Cut(packageComment(src, ownModule), "# API stability")
 	listed := []string{"samsa"}

@@ -5,11 +5,15 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 // pathsAllowedToDoIO lists the packages and files in the protocol directories that may do I/O, read
@@ -124,6 +128,7 @@ func callsAtImportTime(d ast.Decl) bool {
 }
 
 func TestPackagesAreDocumented(t *testing.T) {
+	sample.Heavy(t)
 	docs := make(map[string]int) // by directory
 	forEachSourceFile(t, func(file, _ string, f *ast.File) {
 		dir := path.Dir(file)
@@ -145,6 +150,18 @@ var fset = token.NewFileSet()
 // top-level directory and its syntax tree.
 func forEachSourceFile(t *testing.T, fn func(file, folder string, f *ast.File)) {
 	t.Helper()
+	files, err := parseSourceFiles()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range slices.Sorted(maps.Keys(files)) {
+		fn(file, topLevelDir(path.Dir(file)), files[file])
+	}
+}
+
+// parseSourceFiles returns the non-test files of all modules by path. The tests share them, and must not modify them.
+var parseSourceFiles = sync.OnceValues(func() (map[string]*ast.File, error) {
+	files := make(map[string]*ast.File)
 	err := fs.WalkDir(repository, ".", func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -154,17 +171,11 @@ func forEachSourceFile(t *testing.T, fn func(file, folder string, f *ast.File)) 
 		case d.IsDir() || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
 			return nil
 		}
-		f, err := parser.ParseFile(fset, path.Join(repositoryDir, file), nil, parser.ParseComments|parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
-		fn(file, topLevelDir(path.Dir(file)), f)
-		return nil
+		files[file], err = parser.ParseFile(fset, path.Join(repositoryDir, file), nil, parser.ParseComments|parser.SkipObjectResolution)
+		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	return files, err
+})
 
 func importPaths(f *ast.File) []string {
 	var paths []string

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 const subjectDir = "testdata/subject"
@@ -14,6 +16,7 @@ func replace(old, replacement string) []Edit {
 }
 
 func TestDetectorAcceptsOnlyFailuresThatTheBugCauses(t *testing.T) {
+	sample.Heavy(t)
 	t.Setenv("SAMSA_FIRST_SEED", "11") // must not reach the subject, which fails with this seed
 	cases := []struct {
 		bug              Bug

@@ -42,10 +42,20 @@ func addModeToCacheKey() error {
 // SkipInPlainRun skips a slow test. It still runs if -run selects it, with SAMSA_TESTS=full, and
 // with the race detector. Call it in the test function itself, where .ci/run looks for it.
 func SkipInPlainRun(t interface{ Skip(...any) }) {
-	if isSampled() && !Race && !hasFlag("-test.run") {
+	if isPlainRun() {
 		t.Skip("slow; set SAMSA_TESTS=full")
 	}
 }
+
+// Heavy skips a test that takes over 0.3 s in a plain run. It runs in the same cases as a slow one, and
+// also with SAMSA_TESTS=heavy. Every run of .ci/run includes it. Call it in the test function itself.
+func Heavy(t interface{ Skip(...any) }) {
+	if isPlainRun() && os.Getenv(modeVariable) != "heavy" {
+		t.Skip("heavy; set SAMSA_TESTS=heavy")
+	}
+}
+
+func isPlainRun() bool { return isSampled() && !Race && !hasFlag("-test.run") }
 
 func isSampled() bool { return Of(2) < 2 }
 

@@ -15,6 +15,7 @@ import (
 
 // This model deletes old records instead of compacting them, and compares each history with a scan of the log.
 func TestModelHistoriesAgreeWithTheLog(t *testing.T) {
+	sample.Heavy(t)
 	sample.Seeds(t, 1, sample.Of(300), func(t *testing.T, seed uint64) {
 		m := newModel(t, seed)
 		m.keys = 1 << m.rng.Intn(6)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition/keyhistory"
 )
@@ -29,6 +30,7 @@ func (r *replica) writeOneKey(key string, n int) {
 }
 
 func TestLongHistoryCostsOtherKeysFewReads(t *testing.T) {
+	sample.Heavy(t)
 	const long, others = 100_000, 200
 	r := newHistoryReplica(t, 5000)
 	r.fill(0, others, 1, "value")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
@@ -167,6 +168,7 @@ func TestRunsOfAnotherHistoryWithTheSameEpochsAreDiscarded(t *testing.T) {
 }
 
 func TestEveryFlippedByteOfARunIsDetected(t *testing.T) {
+	sample.Heavy(t)
 	r := newReplica(t, 100, largeSegments)
 	r.fill(0, 3, 3, "v")
 	r.save()

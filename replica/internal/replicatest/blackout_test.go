@@ -18,6 +18,7 @@ import (
 // A healthy cluster loses power, and one machine stays off. The others lose power again after each of
 // the next metadata entries in turn. No other fault occurs, so every partition must get a leader.
 func TestSimulatedSurvivorsElectLeaderAfterSecondBlackout(t *testing.T) {
+	sample.Heavy(t)
 	first, n := sample.SeedRange(t, 1, defaultSeeds)
 	if !*blackoutsFlag {
 		n = 1

@@ -4,10 +4,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 // A plain run has few seeds with link faults, so these stand for the rules that such runs must reach.
 func TestSimulatedLinkFaultsReachEveryRule(t *testing.T) {
+	sample.Heavy(t)
 	sim := simulator{links: true}
 	for _, seed := range []uint64{1, 48, 325} {
 		require.NoError(t, sim.run(t, Options{Seed: seed}).Err, "seed %d", seed)
@@ -36,6 +39,7 @@ func TestSimulatedLeaderStaysWhenAllLinksRecover(t *testing.T) {
 
 // In these runs, an observer fetches from a voter that gets the leader's heartbeats, but no entries.
 func TestSimulatedObserverLeavesStaleVoter(t *testing.T) {
+	sample.Heavy(t)
 	sim := simulator{links: true}
 	for _, seed := range []uint64{6000551, 6000819} {
 		require.NoError(t, sim.run(t, Options{Seed: seed, Journal: true}).Err, "seed %d", seed)
@@ -44,6 +48,7 @@ func TestSimulatedObserverLeavesStaleVoter(t *testing.T) {
 
 // In these runs, a leader's entries are too large for its links before any broker can report that.
 func TestSimulatedVoterStepsDownIfItsEntriesAreLost(t *testing.T) {
+	sample.Heavy(t)
 	sim := simulator{links: true}
 	for _, seed := range []uint64{6000369, 6000540, 8000277, 8000388} {
 		require.NoError(t, sim.run(t, Options{Seed: seed, Journal: true, Transactions: seed%7 == 0}).Err, "seed %d", seed)
@@ -58,6 +63,7 @@ func TestSimulatedVoterOffersASnapshotOnce(t *testing.T) {
 
 // In this run, only probes of the controller fail, and a partition needs a non-voter that cannot call it.
 func TestSimulatedControllerStepsDownForAFencedNonVoter(t *testing.T) {
+	sample.Heavy(t)
 	sim := simulator{links: true}
 	require.NoError(t, sim.run(t, Options{Seed: 9404330, Events: 5000}).Err)
 }

@@ -246,6 +246,7 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 // In this run, an unclean election picks a follower that knows a marker to be committed, but has
 // not flushed it.
 func TestUncleanLeaderMayUseAnUnflushedMarker(t *testing.T) {
+	sample.Heavy(t)
 	opt := Options{Seed: 2828671190, Events: 20000, Transactions: true}
 	sim := simulator{unmonitored: true}
 	if r := sim.run(t, opt); r.Err != nil {
@@ -275,6 +276,7 @@ func TestLateJoinMayHideTheVerdictFromV1Client(t *testing.T) {
 
 // In this run, a probe succeeds between two faults of all links, and the probes of other links fail in both.
 func TestSuccessfulProbeBetweenTwoFaultsMovesNoLeader(t *testing.T) {
+	sample.Heavy(t)
 	opt := Options{Seed: 772006107, Events: 5000, Journal: true}
 	sim := simulator{links: true}
 	if r := sim.run(t, opt); r.Err != nil {

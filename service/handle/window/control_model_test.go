@@ -8,11 +8,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/internal/backlog"
 	"github.com/samsalog/samsa/service/internal/control"
 )
 
-func TestCancelAndRunNowKeepOrderAndLast(t *testing.T) { runQueueModel(t, true) }
+func TestCancelAndRunNowKeepOrderAndLast(t *testing.T) {
+	sample.Heavy(t)
+	runQueueModel(t, true)
+}
 
 type modelRequest struct {
 	offset samsa.Offset

@@ -73,7 +73,10 @@ type modelOwner struct {
 
 var modelTopicID = [16]byte{1}
 
-func TestWaitLogKeepsOrderAndLosesNothing(t *testing.T) { runQueueModel(t, false) }
+func TestWaitLogKeepsOrderAndLosesNothing(t *testing.T) {
+	sample.Heavy(t)
+	runQueueModel(t, false)
+}
 
 func runQueueModel(t *testing.T, controlled bool) {
 	for seed := range uint64(sample.Of(420)) {

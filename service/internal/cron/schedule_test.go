@@ -9,6 +9,8 @@ import (
 
 	crontab "github.com/robfig/cron/v3"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 func mustParse(t *testing.T, text string) *Schedule {
@@ -59,6 +61,7 @@ func TestScheduleSlots(t *testing.T) {
 }
 
 func TestDailyScheduleHasOneSlotOnEachDate(t *testing.T) {
+	sample.Heavy(t)
 	for _, zone := range []string{"Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "America/Santiago", "Africa/Casablanca"} {
 		for _, fields := range []string{" 0 0 * * *", " 45 1 * * *", " 15 2 * * *"} {
 			s := mustParse(t, "CRON_TZ="+zone+fields)

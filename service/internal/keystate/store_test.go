@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 )
 
 func noValues() int { return 0 }
@@ -68,6 +69,7 @@ func TestStoreAgreesWithAMap(t *testing.T) {
 }
 
 func TestStoreIndexIsSmallWhateverTheKeys(t *testing.T) {
+	sample.Heavy(t)
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()

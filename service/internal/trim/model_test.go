@@ -38,7 +38,7 @@ import (
 //
 // Package internal/test/processes lets the latest release take over jobs whose records are deleted.
 func TestModel(t *testing.T) {
-	sample.Seeds(t, 1, 2, func(t *testing.T, seed uint64) {
+	sample.Seeds(t, 1, sample.Of(2), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, seed)
 			w.run(50)

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -292,6 +293,7 @@ func TestStaleCommitFreesNoRecordThatReplacedALostOne(t *testing.T) {
 }
 
 func TestBoundIsVoidInAReplacedLog(t *testing.T) {
+	sample.Heavy(t)
 	for name, c := range map[string]struct {
 		brokers int
 		replace func(f *fixture, before func())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/host"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/transactor/txtest"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
@@ -103,6 +104,7 @@ func TestDescribeRevealsNoRecordOnAnyRoute(t *testing.T) {
 }
 
 func TestACLsCoverEveryAction(t *testing.T) {
+	sample.Heavy(t)
 	withEnforcedACLs(t, func(t *testing.T, admin *testSite, as func(string) *testSite) {
 		admin.allow("bob", samsa.ACLDescribe, samsa.ResourceCluster, "")
 		admin.allow("bob", samsa.ACLRead, samsa.ResourceTopic, "*")

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 )
@@ -33,6 +34,7 @@ func joinInProcess(s *testSite, broker *samsa.Broker) {
 }
 
 func TestPageShowsMemberOfKilledBrokerUntilTakeover(t *testing.T) {
+	sample.Heavy(t)
 	for victim := samsa.BrokerID(1); victim <= 3; victim++ { // one of them is the coordinator
 		withThreeBrokers(t, func(s *testSite, cluster *samsatest.Cluster) {
 			s.createTopic(samsa.TopicConfig{Name: "letters", Partitions: 3})

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
@@ -79,6 +80,7 @@ func (s *testSite) revealedSecrets() map[string]string {
 }
 
 func TestDefaultHidingCoversEveryRoute(t *testing.T) {
+	sample.Heavy(t)
 	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
 		defer s.startMail()()
 		require.Len(s, s.revealedSecrets(), 6, "without the setting, the same requests reveal everything")

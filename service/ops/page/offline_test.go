@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/ops/page"
 )
@@ -17,6 +18,7 @@ import (
 // The broker with the only replica of a partition crashes or hangs. The UI must still show the
 // other partitions.
 func TestViewsTolerateOfflinePartitions(t *testing.T) {
+	sample.Heavy(t)
 	t.Run("dead", func(t *testing.T) {
 		testOfflinePartition(t, func(c *samsatest.Cluster, id samsa.BrokerID) { require.NoError(t, c.Kill(id)) })
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 )
 
@@ -41,6 +42,7 @@ func (s *testSite) searchAllPages(pairs ...string) (found []string) {
 }
 
 func TestSearchFindsEachRecordOnce(t *testing.T) {
+	sample.Heavy(t)
 	s := newTestSite(t)
 	s.createTopic(samsa.TopicConfig{Name: "orders", Partitions: 3})
 	begun := time.Now().Add(-30 * time.Minute).Truncate(time.Second)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/ops/page"
 )
@@ -178,6 +179,7 @@ func TestPageForgetsTheOldestTokens(t *testing.T) {
 }
 
 func TestPageForgetsTheOldestInput(t *testing.T) {
+	sample.Heavy(t)
 	withSendSite(t, func(s *testSite) {
 		s.Handler = page.New(page.Config{Client: s.client, EnableSend: true, Allow: func(*http.Request, page.Action) error { return errors.New("not today") }})
 		oldest := s.addressAfter(s.newSendForm("tea"))

@@ -58,6 +58,7 @@ type claimModel struct {
 }
 
 func TestModelKeepsEachIDInUseUntilItsJobEnds(t *testing.T) {
+	sample.Heavy(t)
 	sample.Seeds(t, 0, 1, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			rng, store := rand.New(rand.NewPCG(seed, 1)), storetest.Memory()

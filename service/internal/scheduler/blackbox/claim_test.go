@@ -18,6 +18,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
@@ -117,6 +118,7 @@ func (f *claimFixture) forgetRename() {
 }
 
 func TestIDIsInUseUntilItsJobHasEnded(t *testing.T) {
+	sample.Heavy(t)
 	runClaims(t, func(f *claimFixture) {
 		f.requireStatus("ok", "")
 		f.NoError(f.trySend("ok", service.After(time.Minute)))
@@ -238,6 +240,7 @@ func TestStateHandlerReportsEnds(t *testing.T) {
 
 // A job that waits for a day holds the group's commit, and must neither keep a later ID nor lose its own.
 func TestUnreportedEndFreesIDWithinItsWindow(t *testing.T) {
+	sample.Heavy(t)
 	for name, pass := range map[string]func(*claimFixture){
 		"a build without the declaration": func(f *claimFixture) { f.handle("commit", plainActions) },
 		"a reset": func(f *claimFixture) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
@@ -68,6 +69,7 @@ func TestRestoreWithoutTheGroupAppliesEachCommandOnce(t *testing.T) {
 }
 
 func TestCommandsThatFollowATruncationAreApplied(t *testing.T) {
+	sample.Heavy(t)
 	for _, running := range []bool{false, true} {
 		for _, later := range []int{0, 1, 5} { // the log is shorter or longer than it was
 			t.Run(fmt.Sprint("running=", running, ",later=", later), func(t *testing.T) {
@@ -110,6 +112,7 @@ func TestCommandsThatFollowATruncationAreApplied(t *testing.T) {
 }
 
 func TestJobsWaitWhileTheDiskIsFull(t *testing.T) {
+	sample.Heavy(t)
 	run(t, func(f *fixture) {
 		f.send("a", 2*time.Minute)
 		disk := f.cluster.Disk(1)
@@ -161,6 +164,7 @@ func TestOwnerFollowsTheClockOfASingleBroker(t *testing.T) {
 }
 
 func TestUnauthorizedCandidateNeitherDelaysJobsNorKeepsLogging(t *testing.T) {
+	sample.Heavy(t)
 	for _, denied := range []samsa.Request{
 		{Operation: samsa.OpJoin, Group: group},
 		{Operation: samsa.OpTransact},

@@ -212,6 +212,7 @@ func (m *model) verify(jobs []expectation) {
 }
 
 func TestFailoverTakesSeconds(t *testing.T) {
+	sample.Heavy(t)
 	for victim := samsa.BrokerID(1); victim <= 3; victim++ {
 		synctest.Test(t, func(t *testing.T) {
 			m := newModel(t, storetest.Memory())

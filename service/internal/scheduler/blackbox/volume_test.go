@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
@@ -48,6 +49,7 @@ func requireOrderIndependent(t *testing.T, prepare func(f *fixture, order func(i
 }
 
 func TestOverdueJobsAreDeliveredAsFastInAnyOrder(t *testing.T) {
+	sample.Heavy(t)
 	requireOrderIndependent(t, func(f *fixture, order func(int) int) func() {
 		f.sendMany(func(i int) time.Duration { return time.Hour + time.Duration(order(i))*time.Minute })
 		f.stop()
@@ -89,6 +91,7 @@ func TestJobsAreCanceledAsFastInAnyOrder(t *testing.T) {
 }
 
 func TestJobsAreListedAsFastInAnyOrder(t *testing.T) {
+	sample.Heavy(t)
 	requireOrderIndependent(t, func(f *fixture, order func(int) int) func() {
 		f.sendMany(func(i int) time.Duration { return day + time.Duration(order(i))*time.Minute })
 		return func() {

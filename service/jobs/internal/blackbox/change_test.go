@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
@@ -31,6 +32,7 @@ func withBothBackoffs(t *testing.T, test func(*fixture)) {
 }
 
 func TestCancelLetsTheKeyProceedInOrder(t *testing.T) {
+	sample.Heavy(t)
 	withBothBackoffs(t, func(f *fixture) {
 		f.send("a fail", "a one", "a two", "a three", "a later 1h")
 		f.start()

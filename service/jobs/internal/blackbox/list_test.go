@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/jobs"
@@ -66,6 +67,7 @@ func TestListShowsErrorOfShortRetry(t *testing.T) {
 
 // In virtual time, these attempts start at the same instants as the member's heartbeats.
 func TestListNeverShowsAttemptThatTookNoTimeAsRunning(t *testing.T) {
+	sample.Heavy(t)
 	withFixture(t, func(f *fixture) {
 		f.config.Attempts, f.config.Backoff = -1, func(int) time.Duration { return time.Second }
 		defer f.start()()
@@ -102,6 +104,7 @@ func TestListAfterOffsetResetKeepsOnlyScheduledJobs(t *testing.T) {
 }
 
 func TestListPagesThroughSchedulerWithEqualDueTimes(t *testing.T) {
+	sample.Heavy(t)
 	withFixture(t, func(f *fixture) {
 		f.start()
 		send, due := f.scheduler(), time.Now().Add(time.Hour)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/samsatest"
@@ -48,6 +49,7 @@ func (f *fixture) dial() *samsa.Client {
 }
 
 func TestPauseHoldsRecordsOfEveryKindOfHandlerInOrder(t *testing.T) {
+	sample.Heavy(t)
 	for name, run := range map[string]func(context.Context, *fixture) error{
 		"Run": func(ctx context.Context, f *fixture) error { return handle.Run(ctx, f.client, f.config, f.handle) },
 		"RunBatch": func(ctx context.Context, f *fixture) error {
@@ -145,6 +147,7 @@ func TestHandlersCanPauseTheirOwnGroup(t *testing.T) {
 }
 
 func TestNoCallStartsAfterPauseWhileMembersComeAndGo(t *testing.T) {
+	sample.Heavy(t)
 	withFixture(t, func(f *fixture) {
 		f.cluster = samsatest.Start(f.T, 3)
 		f.client = f.dial()
