@@ -24,8 +24,21 @@ modules() { find . -name go.mod -not -path '*/testdata/*' -exec dirname {} \; | 
 
 nested_modules() { modules | grep -vx .; }
 
-# suites prints the packages of the current module that ./... leaves out.
-suites() { awk '/^ignore \(/ { inside = 1; next } /^\)/ { inside = 0 } inside { print $1 }' go.mod; }
+# suites prints the packages that ./... leaves out: the folders that go.mod ignores, and those below them.
+suites() {
+  awk '/^ignore \(/ { inside = 1; next } /^\)/ { inside = 0 } inside { print $1 }' go.mod |
+    xargs -I {} find {} -name testdata -prune -o -name '*.go' -print | sed 's|/[^/]*$||' | LC_ALL=C sort -u
+}
+
+# These suites have a stage of their own, or take too long for every run.
+long_suites='bank|bench|bugs|bulkwork|clocks|costs|crashsweep|fulldisk|idioms|manual|mutants|platform|processes'
+long_suites+='|servicelife|takeover|turns|zones|model'
+
+# scenario_suites prints the other suites, which every run tests. The longest comes first.
+scenario_suites() {
+  echo ./internal/test/scenario
+  suites | grep -vE "/($long_suites|scenario)(/|\$)"
+}
 
 # on_all_packages runs a command with ./... and the suites as its last arguments.
 on_all_packages() { suites | xargs "$@" ./...; }
@@ -72,6 +85,20 @@ on_both_cores() {
   wait_all "$other" $!
 }
 
+# test_with_times is go test, and then prints the CPU time of each package's tests, without their build.
+test_with_times() {
+  local times=$tmp/package-times-$BASHPID status=0
+  go test -exec "'$PWD/.ci/cputime' '$times'" "$@" || status=$?
+  if [ -s "$times" ]; then
+    sort -k 2nr "$times" | awk '
+      BEGIN { print "  CPU s  package" }
+      { printf "%7.1f  %s\n", $2, $1; total += $2 }
+      END { printf "%7.1f  total\n", total }'
+    rm "$times"
+  fi
+  return "$status"
+}
+
 # install_programs calls the function install_NAME of each stage that has one.
 install_programs() {
   local stage
@@ -80,7 +107,8 @@ install_programs() {
   done
 }
 
-# timed NAME COMMAND... runs a command in a subshell, and prints and records its time, also if it fails.
+# timed NAME COMMAND... runs a command in a subshell, and prints and records its time and its result.
+# The command stops at its first failing step, but timed succeeds anyway; report_result fails instead.
 # Do not call it in a condition, where bash would ignore the command's failing steps.
 timed() {
   local name=$1 file=$tmp/time-$1 TIMEFORMAT='%0R %0U %0S' status result=passed wall user system
@@ -96,7 +124,17 @@ timed() {
   read -r wall user system < <(tail -n 1 "$file")
   echo "== $name $result in ${wall}s, with $((user + system))s of CPU time"
   echo "$name $wall $((user + system)) $result" >> "$tmp/times"
-  return "$status"
+}
+
+# report_result fails if a timed command has failed.
+report_result() {
+  local failed
+  failed=$(awk '$4 != "passed" { print $1 }' "$tmp/times" | paste -sd ' ')
+  if [ -n "$failed" ]; then
+    printf '\n== FAILED: %s (%ss)\n' "$failed" "$SECONDS"
+    return 1
+  fi
+  printf '\n== all passed (%ss)\n' "$SECONDS"
 }
 
 # print_times prints a table of the timed commands. They may overlap, so the total wall time is the script's.
@@ -107,7 +145,7 @@ print_times() {
     END { printf row, "total", wall, cpu, "" }' "$tmp/times"
 }
 
-# run_each runs the named stages in turn, until one fails.
+# run_each runs the named stages in turn, even if some fail.
 run_each() {
   local stage
   for stage in "$@"; do timed "$stage" "stage_$stage"; done
@@ -132,5 +170,5 @@ run_stages() {
   done
   timed install install_programs "$@"
   run_each "$@"
-  printf '\n== passed (%ss)\n' "$SECONDS"
+  report_result
 }

@@ -37,7 +37,7 @@ jobs:
           cache-dependency-path: '**/go.sum'
       - run: .ci/run ${{ matrix.stage }}
         env:
-          PARTS: 1 # all packages, so that the jobs together equal .ci/run all
+          COMPLETE: 1 # so that the jobs together equal .ci/run all
 
   # Nobody has seen these jobs pass, so a failure does not fail the workflow. Do not make them required checks yet.
   experimental:
