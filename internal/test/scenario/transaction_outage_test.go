@@ -14,7 +14,6 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/txn"
-	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -383,10 +382,4 @@ func TestVerySlowPartitionAbortsOneTransactionAtMost(t *testing.T) {
 		}
 		require.LessOrEqual(f, len(failures), 1, failures)
 	})
-}
-
-// isCurrent reports whether the only transactional ID has an identity.
-func (f *transactionFixture) isCurrent(id txn.Identity) bool {
-	all, err := unexported.Router(f.broker.Client()).Transactions().List(f.ctx, txn.ListRequest{})
-	return err == nil && all[0].Producer == id
 }
