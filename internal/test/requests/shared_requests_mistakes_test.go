@@ -42,7 +42,7 @@ var sharedRequestMistakes = overlay.Suite{Bugs: []overlay.Bug{
 	{Name: "a remote error does not mark an earlier release", Test: "EarlierRelease",
 		Edits: overlay.Replace(senderFile, "isRemote ||", "isRemote && false ||")},
 	{Name: "an upgraded broker is never tried again", Test: "EarlierRelease",
-		Edits: overlay.Replace("internal/cluster/older_brokers.go", "rejectedIn == epoch", "rejectedIn <= epoch")},
+		Edits: overlay.Replace("internal/cluster/rejecting_brokers.go", "rejectedIn == epoch", "rejectedIn <= epoch")},
 	{Name: "large batches share requests", Test: "LargeBatches",
 		Edits: overlay.Replace(senderFile, "len(batch) > maxSharedBatchBytes", "false")},
 	{Name: "requests do not shrink", Test: "SlowLink",
