@@ -24,7 +24,7 @@ func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
 	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
 	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
 	t.Run("ServesConcurrentSenders", p.testConcurrentSenders)
-	t.Run("CannotJoinNewCluster", p.testCannotJoinNewCluster)
+	t.Run("JoinsNewClusterOnlyAtItsLevel", p.testJoinsNewClusterOnlyAtItsLevel)
 	t.Run("ReplicatesInMixedCluster", p.testMixedClusterReplication)
 	t.Run("SharesWaitingRecords", p.testMixedHandlers)
 	t.Run("RunsJobsWithoutRecords", p.testJobsWithoutRecords)
@@ -123,10 +123,16 @@ func (p releaseBinaries) testSharedCluster(t *testing.T) {
 }
 
 // A cluster that starts on the current release has the newest metadata level, so a broker of the
-// previous release cannot join it.
-func (p releaseBinaries) testCannotJoinNewCluster(t *testing.T) {
+// previous release can join it only if this one adds no level.
+func (p releaseBinaries) testJoinsNewClusterOnlyAtItsLevel(t *testing.T) {
 	c := startMixedReleaseCluster(t, 3, []string{p.new, p.new, p.new})
 	c.runApplication(p.old, p.new)
+	if partition.NewestLevel == partition.MinLevel {
+		c.restart(3, p.old, c.shutDownBroker)
+		c.transferAllLeaders(3)
+		c.runApplication(p.old, p.new)
+		return
+	}
 	c.restart(3, p.new, func(id int) { c.shutDownBroker(id); c.requireStartFailsUnmodified(id, p.old, "newer release") })
 	c.requireStartFails(4, p.old, "newer release") // broker 4 has an empty data directory
 	c.runApplication(p.old)
