@@ -67,6 +67,8 @@ func TestThreeSuccessiveSeedsRaceEachHeavyTestOnce(t *testing.T) {
 	for _, name := range heavy {
 		r.write(name+"_test.go", "func "+name+"(t *testing.T) {\n\tsample."+"Heavy(t)\n}\n")
 	}
+	heavy = append(heavy, "TestSlowButRaced")
+	r.write("raced_test.go", "func TestSlowButRaced(t *testing.T) {\n\tsample."+"SkipInPlainRun(t) // keeps the race detector\n}\n")
 	r.write("slow_test.go", "func TestSlow(t *testing.T) {\n\tsample."+"SkipInPlainRun(t)\n}\n")
 	var raced []string
 	for _, seed := range []int{50000, 60000, 70000} {
@@ -102,4 +104,15 @@ func TestSoakReportsEachFailureWithItsRate(t *testing.T) {
 	require.Equal(t, 1, code, out)
 	require.Contains(t, out, "2 of 3 runs failed: ./flaky TestA\n")
 	require.Contains(t, out, "1 of 1 runs failed: ./crashing (crash or timeout)\n")
+}
+
+// The other stages compile a module's tests, which checks their types.
+func TestEveryRunChecksTheTypesOfEachNestedModule(t *testing.T) {
+	r := repository{t, "../../.."}
+	commands := strings.Join(r.words(`for stage in $always; do declare -f "stage_$stage"; done`), " ")
+	modules := r.words("nested_modules")
+	require.NotEmpty(t, modules)
+	for _, dir := range modules {
+		require.Regexp(t, `(test_module|typecheck) `+strings.TrimPrefix(dir, "./")+`[ ;]`, commands)
+	}
 }
