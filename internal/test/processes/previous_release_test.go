@@ -41,7 +41,7 @@ func (p releaseBinaries) testWaitForDeadBroker(t *testing.T) {
 	c.shutDownBroker(2)
 	c.startBroker(2, p.new)
 	c.await("the remedy", func() bool {
-		return len(c.logsContaining("broker 3 has not reported its release; start or remove it")) > 0
+		return len(c.logsContaining(`fenced=[3] remedy="start those brokers`)) > 0
 	})
 	require.Zero(t, c.brokerEpoch(2))
 	c.startBroker(3, p.old)
