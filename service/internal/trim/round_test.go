@@ -127,6 +127,7 @@ func TestReaderReadsTheTopicsOfItsMembers(t *testing.T) {
 func (f *fixture) commitInOpenTransaction(name string, offset samsa.Offset) {
 	ctx, router := f.t.Context(), unexported.Router(f.admin)
 	f.commit("warm-up", at(10))
+	synctest.Wait() // for the other coordinators of the new offsets topic, because these requests are not retried
 	started, err := router.Transactions().InitTransactions(ctx, txn.InitRequest{Name: "tx", Owner: partition.UUID{1}, TimeoutMs: 600_000})
 	f.must(err)
 	require.Equal(f.t, partition.OK, started.Code)
