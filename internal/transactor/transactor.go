@@ -349,7 +349,7 @@ func (t *Transactor) ensureIdentity(ctx context.Context) error {
 		return ErrFenced
 	case resp.Code == partition.Unsupported:
 		err = &partition.Error{Code: resp.Code, Text: resp.Text}
-	case reason != "":
+	case reason != "" && reason != resp.Code.Error(): // the comparison is for 0.10.0 only, which repeats a limit as its text
 		err = fmt.Errorf("%w: %s", err, reason)
 	}
 	return classify(fmt.Errorf("initialize the transactional ID: %w", err))
