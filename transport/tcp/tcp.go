@@ -50,16 +50,16 @@ type Config struct {
 	TLS func() (*tls.Config, error)
 
 	// BrokerName is a DNS name that appears in every broker's certificate and in no client's. A
-	// peer must present a certificate with this name to act as a broker.
+	// peer must present a certificate with exactly this name to act as a broker.
 	//
 	// If empty, it is taken from this process's certificate, if the command "samsa certs" has issued
 	// that. Otherwise a broker's certificate must name the host in its address instead, and any
 	// certificate that names that host can act as that broker.
 	BrokerName string
 
-	// StrictNames requires a broker's certificate to contain the expected name exactly, rather than
-	// match it with a wildcard. Without it, any holder of a certificate for *.example.com can act
-	// as the broker b.example.com.
+	// StrictNames applies if there is no BrokerName. It requires a broker's certificate to contain its
+	// host exactly, rather than match it with a wildcard. Without it, any holder of a certificate for
+	// *.example.com can act as the broker b.example.com.
 	//
 	// If false, a wildcard match is accepted and logged as a warning.
 	StrictNames bool

@@ -163,7 +163,8 @@ func (id tlsIdentity) expectedCertificateName(addr transport.Addr) (string, erro
 
 // checkWildcardCertificate applies the wildcard policy to a certificate that is already known to be
 // valid for the broker at addr. If the name matches only through a wildcard, it returns an error
-// under Config.StrictNames, and otherwise logs one warning per distinct list of names.
+// for a name that all brokers share, or under Config.StrictNames. Otherwise it logs one warning per
+// distinct list of names.
 func (t *TCP) checkWildcardCertificate(leaf *x509.Certificate, addr transport.Addr) error {
 	name, err := t.identity.expectedCertificateName(addr)
 	if err != nil {
@@ -173,6 +174,9 @@ func (t *TCP) checkWildcardCertificate(leaf *x509.Certificate, addr transport.Ad
 	if net.ParseIP(name) != nil || slices.ContainsFunc(leaf.DNSNames, func(n string) bool { return strings.EqualFold(n, name) }) {
 		return nil
 	}
+	if t.identity.sharedBrokerName() != "" {
+		return fmt.Errorf("the certificate for %q matches BrokerName %q only by a wildcard; issue one with the exact name", leaf.DNSNames, name)
+	}
 	if t.cfg.StrictNames {
 		return fmt.Errorf("the certificate for %q matches broker name %q only by a wildcard, which Config.StrictNames forbids; issue one with the exact name", leaf.DNSNames, name)
 	}
@@ -180,7 +184,7 @@ func (t *TCP) checkWildcardCertificate(leaf *x509.Certificate, addr transport.Ad
 	if _, warned := t.warnedWildcardCerts.LoadOrStore(names, true); !warned {
 		t.cfg.Logger.Warn("wildcard certificate accepted as a broker; issue exact names and set tcp.Config.StrictNames",
 			"address", addr, "name", name, "certificate", names,
-			"remedy", "where that field cannot be set, as in samsa serve, use a CA that issues no wildcards")
+			"remedy", "where that field cannot be set, as in samsa serve, give the brokers a shared name, or use a CA that issues no wildcards")
 	}
 	return nil
 }

@@ -205,29 +205,37 @@ func TestPeerVerificationRequiresALPNAndCertificate(t *testing.T) {
 	require.EqualError(t, err, "the peer has shown no certificate")
 }
 
-func TestWildcardBrokerCertificateIsRejectedOrLogged(t *testing.T) {
+func TestWildcardCertificateNeverMatchesBrokerName(t *testing.T) {
 	ca := newTestCA(t)
-	config := func(name string, strict bool) Config {
+	config := func(name string) Config {
 		cfg := mutualTLSConfig(ca, ca.issue(name))
-		cfg.BrokerName, cfg.StrictNames = "broker.shop.test", strict
+		cfg.BrokerName = "broker.shop.test"
 		return cfg
 	}
-	wild, wildAddr := joinLoopback(t, config("*.shop.test", false), echo)
-	strict, strictAddr := joinLoopback(t, config("Broker.shop.test", true), echo)
-	require.ErrorContains(t, tryCall(t, wild, strictAddr), "only by a wildcard")
-	require.ErrorContains(t, tryCall(t, strict, wildAddr), "only by a wildcard")
-	client, _ := joinLoopback(t, config("*.shop.test", true), nil)
-	require.NoError(t, tryCall(t, client, strictAddr), "a client may have a wildcard")
-	_, err := new(memNetwork).newTCP(t, config("*.shop.test", true)).Join("b:1", echo)
+	_, err := new(memNetwork).newTCP(t, config("*.shop.test")).Join("b:1", echo)
 	require.ErrorContains(t, err, "only by a wildcard")
 
+	unchecked := config("*.shop.test")
+	unchecked.TLS = skipOwnCertificateCheck(unchecked.TLS)
+	wild, wildAddr := joinLoopback(t, unchecked, echo)
+	exact, exactAddr := joinLoopback(t, config("Broker.shop.test"), echo)
+	require.ErrorContains(t, tryCall(t, wild, exactAddr), "only by a wildcard")
+	require.ErrorContains(t, tryCall(t, exact, wildAddr), "only by a wildcard")
+	client, _ := joinLoopback(t, config("*.shop.test"), nil)
+	require.NoError(t, tryCall(t, client, exactAddr), "a client may have a wildcard")
+}
+
+func TestWildcardForABrokersHostIsRejectedOrLogged(t *testing.T) {
+	ca := newTestCA(t)
 	var logged bytes.Buffer
-	cfg := config("broker.shop.test", false)
+	cfg := mutualTLSConfig(ca, ca.issue("*.shop.test"))
 	cfg.Logger = slog.New(slog.NewTextHandler(&logged, nil))
-	lenient, lenientAddr := joinLoopback(t, cfg, echo)
-	require.NoError(t, tryCall(t, wild, lenientAddr))
-	require.NoError(t, tryCall(t, lenient, wildAddr))
-	require.NoError(t, tryCall(t, lenient, strictAddr))
-	require.NoError(t, lenient.Close())
+	lenient := new(memNetwork).newTCP(t, cfg)
+	joinNode(t, lenient, "a.shop.test:1", echo)
+	joinNode(t, lenient, "b.shop.test:1", echo)
 	require.Equal(t, 1, strings.Count(logged.String(), `WARN msg="wildcard certificate`), "%s", &logged)
+
+	cfg.StrictNames = true
+	_, err := new(memNetwork).newTCP(t, cfg).Join("a.shop.test:1", echo)
+	require.ErrorContains(t, err, "only by a wildcard")
 }
