@@ -34,12 +34,15 @@ var ErrBadCredentials = errors.New("unknown user or wrong password")
 
 var errOtherUser = errors.New("the authorization identity differs from the user name; leave it empty")
 
-// ParsePlain returns the credentials in a PLAIN message (RFC 4616). It rejects a client that asks to
-// act as another user.
+// ParsePlain returns the credentials in a PLAIN message (RFC 4616). It rejects an empty password, and a
+// client that asks to act as another user.
 func ParsePlain(msg string) (user, password string, err error) {
 	fields := strings.Split(msg, "\x00") // authorization identity, user, password
 	if len(fields) != 3 || fields[1] == "" {
 		return "", "", errors.New("malformed PLAIN message")
+	}
+	if fields[2] == "" { // a lookup in a map would give an unknown user that password
+		return "", "", ErrBadCredentials
 	}
 	if fields[0] != "" && fields[0] != fields[1] {
 		return "", "", errOtherUser
