@@ -63,6 +63,10 @@ func selectedLetters(form query) []string {
 	return slices.Compact(slices.Sorted(slices.Values(ids)))
 }
 
+// ChosenLetters returns the dead letters of a failed action. The form comes back with only these ticked, because
+// the header's box and "all" would now stand for other ones.
+func (v outcomeView) ChosenLetters() []string { return selectedLetters(v.Input) }
+
 func (p *server) applyToIDs(ctx context.Context, group string, ids []string, apply func([]handle.Letter) error) error {
 	if len(ids) == 0 {
 		return inputError("Choose dead letters first.")

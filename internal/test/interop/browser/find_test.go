@@ -29,7 +29,7 @@ func TestDeadLettersCanBePagedSearchedAndChosen(t *testing.T) {
 	require.EqualValues(t, 100, b.run(ticked))
 	b.click("summary", "Drop…")
 	b.checkLayout("letters-many")
-	b.click("button", "Delete the chosen letters for good")
+	b.click("button", "Delete 100 letters for good")
 	b.waitForText("Dropped 100 dead letters.")
 
 	b.fillField("name", " orders/0@329 ")
@@ -38,7 +38,7 @@ func TestDeadLettersCanBePagedSearchedAndChosen(t *testing.T) {
 	b.click("a", "Dead letters")
 	b.waitForText("230 dead letters")
 	b.click("label", "Choose all 230, also on other pages")
-	b.click("button", "Send back")
+	b.click("button", "Send back 230 letters")
 	b.waitForText("Sent back 230 dead letters.")
 	require.Empty(t, s.deadLetters())
 }
@@ -103,7 +103,7 @@ func TestHeaderBoxIsIndeterminateWhileSomeDeadLettersAreTicked(t *testing.T) {
 	b.click("[name=letter]", "")
 	require.Equal(t, true, b.run(indeterminate))
 
-	b.click("button", "Send back")
+	b.click("button", "Send back 2 letters")
 	b.waitForText("not today")
 	require.Equal(t, true, b.run(indeterminate), "a failed action keeps the ticks")
 	b.click("[name=letter]", "")

@@ -150,7 +150,7 @@ func TestAdminPageShowsAllViewsAndBrokerFailure(t *testing.T) {
 	b.checkLayout("letters")
 	repaired.Store(true)
 	b.click("th input[type=checkbox]", "")
-	b.click("button", "Send back")
+	b.click("button", "Send back…")
 	b.waitForText("\n0 dead letters")
 
 	b.click("header a", "Samsa")
