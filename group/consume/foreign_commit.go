@@ -4,7 +4,6 @@ import (
 	"github.com/samsalog/samsa/group/deploy"
 	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/offsets"
-	"github.com/samsalog/samsa/partition/topics"
 )
 
 // inspectCommit warns if a plain consumer starts at a commit that a process has taken over. For a
@@ -21,11 +20,5 @@ func (c *Consumer) inspectCommit(p *partitionState, commit offsets.Commit) callb
 	if commit.IsReset() {
 		return callback.Commit{WithoutEpoch: max(int64(commit.Offset), 0)}
 	}
-	result := callback.Commit{Offset: int64(commit.Offset), Metadata: commit.Metadata}
-	if commit.Metadata != "" {
-		return result
-	}
-	requeue, _ := c.cluster.Topics([]string{topics.RequeueTopic(c.cfg.Group)})
-	result.MayBeExternal = requeue[0].Partitions == 0
-	return result
+	return callback.Commit{Offset: int64(commit.Offset), Metadata: commit.Metadata}
 }

@@ -43,19 +43,10 @@ func (o *Offsets) checkCommits(ctx context.Context, partitions []samsa.StoredPar
 		switch {
 		case h.ledger != nil: // only the records themselves show whether the ledger lacks any
 			o.passed.Store(p, passedOffset{samsa.Offset(commits[i].Offset), callback.Logger(ctx)})
-			continue
 		case !stored:
 			errs = append(errs, o.missingOffsetError(p, commits[i]))
-			continue
-		case !commits[i].MayBeExternal:
+		default:
 			errs = append(errs, o.staleOffsetError(p, next, commits[i]))
-			continue
-		}
-		if samsa.Offset(commits[i].Offset) > next {
-			callback.Logger(ctx).Warn("committed offset ignored; the database does not have that progress",
-				"topic", p.Topic, "partition", p.Partition, "committed", commits[i].Offset,
-				"remedy", "if a plain handler or consumer has written to this database, "+
-					"stop the group, and check for repeated or missing records")
 		}
 	}
 	return errors.Join(errs...)

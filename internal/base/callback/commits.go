@@ -8,10 +8,6 @@ type Commit struct {
 	Offset   int64
 	Metadata string
 
-	// MayBeExternal means that the commit has no metadata, and that the group has had no handlers. It
-	// is then a plain consumer's, or that of a consumer with ExternalOffsets of release 0.2.0.
-	MayBeExternal bool
-
 	// WithoutEpoch is the offset of a commit that was made without metadata and epoch. That is a
 	// reset, or the commit of some Kafka clients. The other fields are then zero.
 	WithoutEpoch int64

@@ -45,7 +45,6 @@ func TestEveryDeployAndItsRollbackBookOnce(t *testing.T) {
 						require.Equal(s, upTo(2*i+2), s.booked())
 						previous = kind
 					}
-					require.NotContains(s, s.log.String(), "committed offset ignored")
 				})
 			})
 		}
@@ -180,16 +179,14 @@ func TestEachKindContinuesAfterAProcess(t *testing.T) {
 	}
 }
 
-// A loop of release 0.2.0 commits without metadata, also past the records for which it has not called Do.
-func TestLoopOnlyWarnsOfACommitThatMayBeItsOwn(t *testing.T) {
+func TestLoopFailsAfterTheCommitOfAPlainConsumer(t *testing.T) {
 	inVirtualTime(t, func(s *site) {
 		s.payAndStop(s.deploy("loop"), 1)
 		s.pay(s.open(), 2)
 		at := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "payments"}, Offset: 2}
 		require.NoError(s, s.client.Group("billing").Commit(s.ctx, at))
-		s.deploy("loop")
-		s.requireBookedSoon(1, 2)
-		require.Contains(s, s.log.String(), "committed offset ignored")
+		require.True(s, s.deployWithRemedies("loop", 3), "%s", &s.log)
+		require.Equal(s, []int{1, 3}, s.booked(), "the consumer has dealt with the second payment")
 	})
 }
 
