@@ -21,8 +21,8 @@ type pendingCommit struct {
 // Commit commits offsets, and returns once the group's coordinator has confirmed them. Given
 // records, it marks them and all earlier records of their partitions as processed, and commits
 // those. Given none, it commits all processed records, which excludes the loop's current record and
-// the records of the last Poll. After Close has returned, Commit always fails with an error that
-// matches [ErrClosed].
+// the records of the last Poll, or fails with Config.Manual. After Close has returned, Commit always
+// fails with an error that matches [ErrClosed].
 func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	if c.membership.session == nil {
 		return errNoGroup
@@ -33,6 +33,9 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	if err := c.checkOrdinaryCommit(); err != nil {
 		return err
 	}
+	if len(recs) == 0 && c.cfg.Manual { // an empty list of finished records must not commit the unfinished ones
+		return errNoRecords
+	}
 	return c.interceptCommit(func() error { return c.commitRecords(ctx, recs) })
 }
 
@@ -40,9 +43,7 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 func (c *Consumer) commitRecords(ctx context.Context, recs []Record) error {
 	if len(recs) == 0 {
 		err := c.commitAllProcessed(ctx)
-		if !c.cfg.Manual {
-			markUnknownIfInterrupted(ctx, err)
-		}
+		markUnknownIfInterrupted(ctx, err)
 		return err
 	}
 	commits, err := c.markRecordsProcessed(recs)

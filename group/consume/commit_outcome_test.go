@@ -14,14 +14,13 @@ import (
 
 func TestUnsentCommitIsUnknownIfTheConsumerMayRepeatIt(t *testing.T) {
 	for _, tt := range []struct {
-		name                 string
-		cfg                  Config
-		withRecords, unknown bool
+		name        string
+		cfg         Config
+		withRecords bool
 	}{
-		{"automatic, with records", groupConfig(), true, true},
-		{"automatic, without records", groupConfig(), false, true},
-		{"manual, with records", manualCommitConfig(), true, true},
-		{"manual, without records", manualCommitConfig(), false, false},
+		{"automatic, with records", groupConfig(), true},
+		{"automatic, without records", groupConfig(), false},
+		{"manual, with records", manualCommitConfig(), true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -33,7 +32,7 @@ func TestUnsentCommitIsUnknownIfTheConsumerMayRepeatIt(t *testing.T) {
 				cancel()
 				err := c.Commit(ended, recs...)
 				require.ErrorIs(t, err, context.Canceled)
-				require.Equal(t, tt.unknown, errors.Is(err, ErrOutcomeUnknown))
+				require.ErrorIs(t, err, ErrOutcomeUnknown)
 			})
 		})
 	}
@@ -41,14 +40,14 @@ func TestUnsentCommitIsUnknownIfTheConsumerMayRepeatIt(t *testing.T) {
 
 func TestCommitFailsIfItsPartitionIsLostDuringRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c, _ := consumerWithProcessedRecord(t, manualCommitConfig())
+		f, c, recs := consumerWithProcessedRecord(t, manualCommitConfig())
 		f.withLock(func() {
 			f.dropHeartbeats = true
 			f.injectFault = func(string) (partition.Code, error) { return 0, errors.New("broken link") }
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		err := c.Commit(ctx)
+		err := c.Commit(ctx, recs...)
 		require.ErrorIs(t, err, ErrNotAssigned)
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 	})

@@ -43,11 +43,11 @@ func TestCommitOfTheConfirmedOffsetIsSentAfterAnUnknownOutcome(t *testing.T) {
 				require.NoError(t, c.Seek(place, 0))
 				recs, err = Poll(t.Context(), c, 1, copyRecord)
 				require.NoError(t, err)
+				require.NoError(t, c.Commit(t.Context(), recs...))
 			} else {
 				require.NoError(t, c.Seek(place, 1))
-				recs = nil
+				require.NoError(t, c.CommitAt(t.Context(), c.Processed()...))
 			}
-			require.NoError(t, c.Commit(t.Context(), recs...))
 			require.EqualValues(t, 1, f.committedOffset(id))
 		})
 	}

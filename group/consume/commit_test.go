@@ -306,7 +306,7 @@ func TestOffsetRequestsAreRetriedWithBoundedExponentialBackoff(t *testing.T) {
 			_, err := c.Committed(ctx)
 			return err
 		},
-		"SeekTime": func(ctx context.Context, c *Consumer) error { return c.SeekTime(ctx, 0) },
+		"SeekTime": func(ctx context.Context, c *Consumer) error { return c.seekTime(ctx, testTopicPartition(0), 0) },
 		"start offsets": func(_ context.Context, c *Consumer) error {
 			c.resolveStartOffsets()
 			return nil

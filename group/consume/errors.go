@@ -25,6 +25,11 @@ var (
 	ErrOutcomeUnknown = produce.ErrOutcomeUnknown
 
 	errNoGroup = fmt.Errorf("commit without a group: %w; set Group and Topics", partition.Unsupported)
+
+	errNoRecords = fmt.Errorf("commit without records under Manual: %w; skip the call if nothing is finished; "+
+		"after Poll, pass its records; after Seek, use CommitAt(ctx, c.Processed()...)", partition.Unsupported)
+
+	errSeekBeforeRead = fmt.Errorf("seek before the first read: %w; set Start, or reset the group", ErrNotAssigned)
 )
 
 // An Error reports a failure that concerns one partition.

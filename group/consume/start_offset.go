@@ -309,7 +309,11 @@ func (c *Consumer) reportUnreadablePartition(id partition.ID, code partition.Cod
 func (c *Consumer) SeekTime(ctx context.Context, t int64) error {
 	c.mu.Lock()
 	c.trackBeforeFirstRead()
+	tooEarly := !c.started && (c.membership.session != nil || c.cfg.Matcher != nil)
 	c.mu.Unlock()
+	if tooEarly {
+		return errSeekBeforeRead
+	}
 	return parallel.Do(ctx, c.Assigned(), func(ctx context.Context, tp TopicPartition) error {
 		return c.seekTime(ctx, tp, t)
 	})

@@ -260,7 +260,7 @@ func requireAllReadAPIsReturn(t *testing.T, client *samsa.Client, want []samsa.O
 					got = append(got, rec.Offset)
 				}
 			}
-			require.NoError(t, consumer.Commit(t.Context()))
+			require.NoError(t, consumer.CommitAt(t.Context(), consumer.Processed()...))
 		} else {
 			got = read(consumer.Records(briefly()))
 		}
