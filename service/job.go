@@ -90,8 +90,9 @@ func Header(key, value string) SendOption {
 // delivery, or the topic is recreated. Canceling the delivered job or dropping its dead letter frees it only if no
 // other group reads the topic. Otherwise a repeat is dropped with a warning, and needs [Replace].
 //
-// If a job sends its successor under its own ID, with its handler's context, a due time implies Replace.
-// Without either, the successor is a repeat, so that a cycle ends, and the App logs a warning.
+// A job may send its successor under its own ID, with its handler's context and a due time. That successor gives
+// way to a pending job that has got the ID since. Without a due time or Replace, it is a repeat, so that a cycle
+// ends, and the App logs a warning.
 //
 // [Topic.UniqueUntilHandled] gives an ID another meaning: it is in use until its job has ended.
 //
@@ -117,9 +118,9 @@ func After(d time.Duration) SendOption {
 // it is a new job, even within [Topic.IDWindow].
 func Replace() SendOption { return func(o *jobOptions) { o.request.Replace = true } }
 
-// RejectRepeat makes Send fail with [ErrRepeatedJob] if it drops the job. After [samsa.ErrOutcomeUnknown], the
-// job that has the ID may be the caller's own. In a handler, Send fails with [samsa.ErrUnsupported], because
-// the job takes effect only after the handler has returned.
+// RejectRepeat makes Send fail with [ErrRepeatedJob] if it drops the job, which needs an [ID] that is not empty.
+// After [samsa.ErrOutcomeUnknown], the job that has the ID may be the caller's own. In a handler, Send fails with
+// [samsa.ErrUnsupported], because the job takes effect only after the handler has returned.
 func RejectRepeat() SendOption { return func(o *jobOptions) { o.request.RejectRepeat = true } }
 
 // Cancel cancels the job with an ID, and frees the ID. If inTime is true, no consumer will ever see the job,
@@ -161,7 +162,7 @@ func (a *App) schedulerFor(ctx context.Context, topic string) (*scheduler.Servic
 }
 
 func isJob(r scheduler.Request) bool {
-	return r.ID != "" || hasDueTime(r) || r.Replace
+	return r.ID != "" || hasDueTime(r) || r.Replace || r.RejectRepeat
 }
 
 func hasDueTime(r scheduler.Request) bool { return !r.Due.IsZero() || r.Delay != 0 }

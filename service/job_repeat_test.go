@@ -31,6 +31,7 @@ func TestRepeatsAreReportedAndCounted(t *testing.T) {
 		require.NoError(t, jobTopic.Send(ctx, app, "first", service.ID("a"), service.RejectRepeat()))
 		require.ErrorIs(t, jobTopic.Send(ctx, app, "second", service.ID("a"), service.RejectRepeat()), service.ErrRepeatedJob)
 		require.NoError(t, jobTopic.Send(ctx, app, "third", service.ID("a")))
+		require.ErrorContains(t, jobTopic.Send(ctx, app, "no ID", service.ID(""), service.RejectRepeat()), "RejectRepeat needs an ID")
 		require.NoError(t, events.Send(ctx, app, "fourth"))
 		requireDeliveredJobs(t, c, "first")
 		w := httptest.NewRecorder()

@@ -11,7 +11,7 @@ import (
 
 const successorWarningInterval = time.Minute // per topic
 
-// prepareSuccessor gives req Replace if it has a due time, and the ID of a job that ctx handles.
+// prepareSuccessor lets req reuse the ID of a job that ctx handles, if it has a due time.
 //
 // Without a due time, req stays a repeat, because a program may rely on the ID to end a cycle, as a
 // crawler does with a page that links to itself. That gets a warning. With UniqueUntilHandled, the job's end
@@ -26,7 +26,7 @@ func (a *App) prepareSuccessor(ctx context.Context, req *scheduler.Request) {
 	case req.UniqueFor != "": // for any other group, the job may not have ended
 		req.Successor = a.inHandler(ctx) && scheduler.ReporterOf(ctx).Covers(req.Record.Topic)
 	case hasDueTime(*req) || req.HasDelay:
-		req.Replace = true
+		req.Follows = delivered
 	case a.now().Sub(delivered) < cmp.Or(req.Window, scheduler.DefaultWindow): // the ID is still in use
 		a.warnOfDroppedSuccessor(req.Record.Topic, req.ID)
 	}

@@ -60,7 +60,7 @@ func TestSuccessorOfAJobRunsOrIsReported(t *testing.T) {
 	}
 }
 
-func TestDueTimeImpliesReplaceOnlyForTheRunningJob(t *testing.T) {
+func TestDueTimeFreesOnlyTheIDOfTheRunningJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
 		f := openFixture(t, Config{Client: c.Client()})
@@ -77,6 +77,25 @@ func TestDueTimeImpliesReplaceOnlyForTheRunningJob(t *testing.T) {
 		require.Len(t, c.Collect(t, inbox.Codec.Name, 0), 1)
 		require.Len(t, c.Collect(t, outbox.Codec.Name, 0), 1)
 	})
+}
+
+func TestNewestJobWithAnIDDecidesHowItsCycleContinues(t *testing.T) {
+	for name, delay := range map[string]time.Duration{"pending": time.Hour, "delivered behind the running one": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			c := samsatest.Setup(t)
+			f := openFixture(t, Config{Client: c.Client()})
+			renewals, billed := JSON("renewals", func(string) string { return "ann" }), new(valueLog[string])
+			Handle(f.App, "renew", renewals, func(ctx context.Context, plan string) error {
+				return errors.Join(billed.add(ctx, plan), renewals.Send(ctx, f.App, plan, ID("ann"), After(time.Hour)))
+			})
+			require.NoError(t, renewals.Send(t.Context(), f.App, "gold", ID("ann")))
+			time.Sleep(time.Second)
+			require.NoError(t, renewals.Send(t.Context(), f.App, "basic", ID("ann"), After(delay), Replace()))
+			c.Go(t, f.Run)
+			c.Advance(t, delay+90*time.Minute)
+			require.Equal(t, []string{"gold", "basic", "basic"}, billed.all(), name)
+		})
+	}
 }
 
 func TestEachJobOfABatchSchedulesItsSuccessor(t *testing.T) {

@@ -50,6 +50,9 @@ type Request struct {
 
 	UniqueFor string // the group until whose end of the job its ID is in use; empty if the window counts from the delivery
 	Successor bool   // the running job with the ID sends it, and will report its end first
+
+	// Follows is the delivery time of the running job with the ID, if that sends this one without UniqueFor.
+	Follows time.Time
 }
 
 // Send waits until the job is stored, or dropped as a repeat. If the job is due, it waits for the delivery.
@@ -148,6 +151,8 @@ func (req Request) command(now time.Time) (c jobtable.Command, err error) {
 		return c, fmt.Errorf("IDWindow is %v, and must not be negative", window)
 	case req.ID == "" && req.Replace:
 		return c, errors.New("Replace needs an ID that is not empty")
+	case req.ID == "" && req.RejectRepeat:
+		return c, errors.New("RejectRepeat needs an ID that is not empty")
 	case req.ID == "":
 		req.ID, window = cluster.NewUUID().String(), generatedWindow
 		req.UniqueFor = ""
@@ -163,6 +168,10 @@ func (req Request) command(now time.Time) (c jobtable.Command, err error) {
 	}
 	if req.Replace || req.Successor {
 		c.Op, c.IfFree = jobtable.Replace, !req.Replace
+	}
+	if !req.Follows.IsZero() {
+		c.Op = jobtable.Replace
+		c.Follows = max(req.Follows.UnixMilli(), 1)
 	}
 	c.Payload.Headers = withoutHeader(c.Payload.Headers, jobtable.ClaimHeader) // it may have been copied from another job
 	if req.UniqueFor != "" {

@@ -14,6 +14,8 @@
 //	with Forget  no entry   Pending     no entry    Canceled
 //	timer                   Delivered   no entry    no entry
 //
+// A successor is a Replace that gives way to a pending job; see [Command].Follows.
+//
 // A delivered job with a [Claim] differs. It is queued, and no timer removes it, until an [End] names its
 // claim. From then on, Send starts a new job, and the entry only remembers the outcome for its window.
 package jobtable

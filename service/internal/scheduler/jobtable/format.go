@@ -28,10 +28,12 @@ const (
 	queryField     = 4
 	endField       = 5
 	ifFreeField    = 6
+	followsField   = 7
 
 	// The optional fields of an entry.
 	entryDiscardedField = 1
 	entryClaimField     = 2
+	entryFollowsField   = 3
 )
 
 // A Key is the hash of an ID, and the record key of its entry. The hash is cryptographic, because the
@@ -92,6 +94,9 @@ type Command struct {
 	// IfFree makes Replace give way to a job that is pending or unfinished. A job sends its successor in this way,
 	// because an owner of release 0.9.0 would drop a Send.
 	IfFree bool
+	// Follows marks a Replace as the successor of the job that was delivered at this time, unless it is 0. It then
+	// replaces only the successor of that job or of an earlier one. Release 0.10.0 ignores it.
+	Follows int64
 }
 
 // Encode returns the stored form of c.
@@ -122,6 +127,9 @@ func (c Command) Encode() []byte {
 	if c.IfFree {
 		w.Field(ifFreeField, func(w *wire.Writer) { w.Bool(true) })
 	}
+	if c.Follows != 0 {
+		w.Field(followsField, func(w *wire.Writer) { w.Int64(c.Follows) })
+	}
 	return w.Bytes()
 }
 
@@ -143,6 +151,8 @@ func DecodeCommand(b []byte) (Command, error) {
 			c.End = readEnd(r)
 		case ifFreeField:
 			c.IfFree = r.Bool()
+		case followsField:
+			c.Follows = r.Int64()
 		}
 	})
 	switch {
@@ -192,6 +202,7 @@ type Entry struct {
 	Error   string // of the latest failure
 	Payload Payload
 	Claim   Claim // zero if Status is unknown
+	Follows int64 // of the command that has scheduled the job
 }
 
 // Encode returns the stored form of e.
@@ -215,6 +226,9 @@ func (e Entry) Encode() []byte {
 			w.String(e.Claim.Group)
 		})
 	}
+	if e.Follows != 0 {
+		w.Field(entryFollowsField, func(w *wire.Writer) { w.Int64(e.Follows) })
+	}
 	return w.Bytes()
 }
 
@@ -232,6 +246,8 @@ func DecodeEntry(b []byte) (Entry, error) {
 		case entryClaimField:
 			e.Status = Status(r.Uint8())
 			e.Claim = Claim{Token: uint64(r.Int64()), Group: r.String(maxNameBytes)}
+		case entryFollowsField:
+			e.Follows = r.Int64()
 		}
 	})
 	switch {

@@ -97,6 +97,8 @@ func (r *Round) Apply(c Command) (err error) {
 		err = r.discard(c)
 	case r.isRepeat(key, c):
 		result = r.dropRepeat(key, c.ID)
+	case c.Op == Replace && c.Follows != 0 && state == Pending:
+		result, err = r.startSuccessor(key, c)
 	case c.Op == Send, c.Op == Replace:
 		result, err = r.start(key, c)
 	case state == Pending:
@@ -194,7 +196,7 @@ func (r *Round) respond(c Command, result Result) {
 // start begins a job. It refuses only a sender that waits, because any other would never learn of it.
 func (r *Round) start(key Key, c Command) (Result, error) {
 	waits := c.Token != 0
-	e := Entry{Head: Head{Window: c.Window}, ID: c.ID, Payload: c.Payload}
+	e := Entry{Head: Head{Window: c.Window}, ID: c.ID, Payload: c.Payload, Follows: c.Follows}
 	if waits {
 		if result := r.admit(key); result.Outcome == Full {
 			return result, nil
@@ -216,6 +218,19 @@ func (r *Round) start(key Key, c Command) (Result, error) {
 	}
 	r.deliverOrRetry(key, e, reason)
 	return Result{Outcome: Done}, nil
+}
+
+// startSuccessor begins a successor whose ID has a pending job. It gives way to that job, unless that is the
+// successor of the same job or of an earlier one, so that the newest job with the ID decides how its cycle continues.
+func (r *Round) startSuccessor(key Key, c Command) (Result, error) {
+	pending, err := r.load(key)
+	switch {
+	case err != nil:
+		return Result{}, err
+	case pending.Follows == 0 || pending.Follows > c.Follows:
+		return r.dropRepeat(key, c.ID), nil
+	}
+	return r.start(key, c)
 }
 
 // admit applies the limit, unless the index has the key already.

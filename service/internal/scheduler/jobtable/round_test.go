@@ -70,6 +70,11 @@ func immediate(c Command) Command { c.Immediate = true; return c }
 func TestRoundAppliesCommandsAndTimers(t *testing.T) {
 	send := func(value string, due int64) Command { return command(Send, value, due) }
 	cancel := command(Cancel, "a", 0)
+	successor := func(value string, follows int64) Command {
+		c := command(Replace, value, 20)
+		c.Follows = follows
+		return c
+	}
 	forget := func(deliveredBy int64) Command {
 		return Command{Op: Cancel, ID: "none", Discarded: "a", Forget: "a", Due: deliveredBy}
 	}
@@ -86,6 +91,15 @@ func TestRoundAppliesCommandsAndTimers(t *testing.T) {
 		{"window", rounds{1: {send("a1", 10)}, 10: nil, 109: {send("a2", 0)}, 110: {send("a3", 0)}}, []Outcome{Done, Repeat, Done}, []string{"a1@10", "a3@110"}},
 		{"replace pending", rounds{1: {send("a1", 10)}, 2: {command(Replace, "a2", 20)}, 10: nil, 20: nil}, []Outcome{Done, Done}, []string{"a2@20"}},
 		{"replace delivered", rounds{1: {send("a1", 0)}, 2: {command(Replace, "a2", 0)}}, []Outcome{Done, Done}, []string{"a1@1", "a2@2"}},
+		{"successor", rounds{1: {send("a1", 0)}, 2: {successor("a2", 1)}, 20: nil}, []Outcome{Done, Done}, []string{"a1@1", "a2@20"}},
+		{"successor gives way", rounds{1: {send("a1", 20)}, 2: {successor("a2", 1)}, 20: nil}, []Outcome{Done, Repeat}, []string{"a1@20"}},
+		{"successor of an earlier job", rounds{3: {successor("a1", 2)}, 4: {successor("a2", 1)}, 20: nil}, []Outcome{Done, Repeat}, []string{"a1@20"}},
+		{"successor of the same job", rounds{3: {successor("a1", 2)}, 4: {successor("a2", 2)}, 20: nil}, []Outcome{Done, Done}, []string{"a2@20"}},
+		{"successor of a later job", rounds{3: {successor("a1", 2), successor("a2", 3)}, 20: nil}, []Outcome{Done, Done}, []string{"a2@20"}},
+		{
+			"replaced successor", rounds{3: {successor("a1", 1), command(Replace, "a2", 20), successor("a3", 2)}, 20: nil},
+			[]Outcome{Done, Done, Repeat}, []string{"a2@20"},
+		},
 		{"cancel again", rounds{1: {send("a", 10)}, 2: {cancel}, 50: {cancel}, 102: {cancel}}, []Outcome{Done, Done, Done, Unknown}, nil},
 		{"cancel frees the ID", rounds{1: {send("a1", 10), cancel, send("a2", 0)}}, []Outcome{Done, Done, Done}, []string{"a2@1"}},
 		{"forget", rounds{5: {forget(5), send("a1", 0)}, 6: {forget(5), send("a2", 0)}}, []Outcome{Done, Done}, []string{"a1@5", "a2@6"}},
@@ -264,4 +278,16 @@ func TestRoundEndsTheLongestWindowAtMaxTime(t *testing.T) {
 	f.round(1, c)
 	at, _ := f.index.FirstExpiry()
 	require.Equal(t, int64(MaxTime), at)
+}
+
+func TestSuccessorKeepsItsPredecessorsTimeInCommandAndEntry(t *testing.T) {
+	c := command(Replace, "a", 20)
+	c.Follows = 7
+	decoded, err := DecodeCommand(c.Encode())
+	require.NoError(t, err)
+	require.EqualValues(t, 7, decoded.Follows)
+
+	entry, err := DecodeEntry(Entry{Head: Head{State: Pending}, Follows: 7}.Encode())
+	require.NoError(t, err)
+	require.EqualValues(t, 7, entry.Follows)
 }
