@@ -237,9 +237,11 @@ func (c *Client) CreateTopic(ctx context.Context, cfg TopicConfig) error {
 // MaxBatchBytes, and never lowers one. Other differences are only logged, so that a program can start
 // after a rollback, or after an operator has altered the topic.
 //
-// EnsureTopic does not turn on compaction for an existing topic. Instead, Compact without
-// CompactAndDelete lifts a default retention, so that each key keeps its value. If a change that would
-// keep records is denied, the error matches [ErrDenied].
+// A change that would delete unhandled records now is skipped with a warning. If a change that would keep
+// records is denied, the error matches [ErrDenied].
+//
+// Compaction is turned on for a topic that has never had a record. For any other topic that lacks it, the
+// error matches [ErrInvalidTopic].
 func (c *Client) EnsureTopic(ctx context.Context, cfg TopicConfig) error {
 	return c.router.TopicAdmin().Ensure(ctx, cfg)
 }

@@ -33,7 +33,7 @@ func (g *Group) deleteUnusedOffsets(ctx context.Context, ps []Position, deletion
 		return fmt.Errorf("%w; %w", ErrGroupNotEmpty, err)
 	}
 	err = g.router.Groups().DeleteUnusedOffsets(ctx, g.name, deletions)
-	if errors.Is(err, ErrUnknownGroup) { // the response of a share group
+	if errors.Is(err, ErrUnknownGroup) { // a coordinator of 0.10.0 for a share group
 		return notEmpty
 	}
 	return err

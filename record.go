@@ -61,7 +61,12 @@ type (
 	//	MaxTimestampAhead time.Duration // timestamps further in the future are rejected; default an hour; -1 for no limit
 	//
 	//	KeyHistory bool // index every record by its key; Retention and RetentionBytes then default to no limit
+	//
+	//	Defaults TopicDefaults // in the configuration of an existing topic: the values that nobody has chosen
 	TopicConfig = partition.TopicConfig
+	// TopicDefaults marks those of Retention, RetentionBytes and KeyHash in a [TopicConfig] that nobody has
+	// chosen. It repeats their values, so assigning another value to a setting makes it a choice.
+	TopicDefaults = partition.TopicDefaults
 	// KeyHash is the hash function that maps keys to partitions. It is fixed when a topic is
 	// created. The values are [Murmur2] and [XXHash64]. Zero leaves the choice to the cluster.
 	KeyHash = partition.KeyHash
@@ -77,6 +82,9 @@ type (
 	// [Snappy], [LZ4] and [Zstd].
 	Compression = log.Compression
 )
+
+// UseDefault makes [Client.AlterTopic] return Retention, RetentionBytes or TombstoneRetention to its default.
+const UseDefault = partition.UseDefault
 
 // These are the values of [Durability]. They define what an acknowledgement with [AcksAll]
 // guarantees:

@@ -99,7 +99,7 @@ type ReplicaStatus struct {
 	Transactional bool   `json:",omitempty"`
 	Undecided     Offset `json:",omitempty"`
 
-	// HeldBytes is the size of the records that the default retention, or a lack of memory, would have
+	// HeldBytes is the size of the records that a default limit, or a lack of memory, would have
 	// deleted if group HeldBy had handled them. Only a leader reports it.
 	HeldBytes int64  `json:",omitempty"`
 	HeldBy    string `json:",omitempty"`

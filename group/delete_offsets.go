@@ -51,6 +51,13 @@ func (c *Coordinator) subscribedTopics() map[partition.UUID]bool {
 			subscribed[id] = true
 		}
 	}
+	if c.share.HasMembers() {
+		for _, m := range c.share.Members() {
+			for id, name := range c.topicNames {
+				subscribed[id] = subscribed[id] || slices.Contains(m.Topics, name)
+			}
+		}
+	}
 	return subscribed
 }
 

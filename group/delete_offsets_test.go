@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/group/classic"
+	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -97,4 +98,19 @@ func TestDeleteUnsubscribedKeepsOnlySubscribedTopics(t *testing.T) {
 	r.Mode = offsets.DeleteUnsubscribed
 	s.step(Commit{Token: 1001, Request: r})
 	require.Equal(t, []partition.UUID{{1}}, s.coordinator.Committed())
+}
+
+func TestDeleteIfUnusedKeepsThePositionsOfAShareGroupsTopics(t *testing.T) {
+	for list, deleted := range map[string]bool{"b0": true, "a0": false, "b0 a0": false} {
+		s := newCoordinatorDriver(t)
+		s.coordinator.shareGroup().LoadHeader(share.Header{Epoch: 1})
+		s.commit("", offsets.NoMember, "a0 b0")
+		s.coordinator.share.LoadMember("x", &share.Member{Epoch: 1, Topics: []string{"a"}})
+		r := offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember, Mode: offsets.DeleteIfUnused}
+		for _, id := range parsePartitionIDs(list) {
+			r.Partitions = append(r.Partitions, offsets.PartitionCommit{ID: id, Offset: -1})
+		}
+		s.coordinator.Step(s.now, namedCommit{Commit{Token: 1000, Request: r}, map[partition.UUID]string{{1}: "a", {2}: "b"}})
+		require.Equal(t, deleted, len(s.coordinator.Info().Commits) == 1, list)
+	}
 }

@@ -67,7 +67,7 @@ func (c *Coordinator) replaceSharePosition(rec CommitRecord) {
 }
 
 // refuseConsumer replies to a request that would use a share group as a consumer group, and reports whether in is one.
-// An operator may still reset or delete the group, and evict its members.
+// An operator may still reset or delete the group, delete its unused positions, and evict its members.
 func (c *Coordinator) refuseConsumer(in Input) bool {
 	switch in := in.(type) {
 	case Heartbeat:
@@ -94,7 +94,7 @@ func (c *Coordinator) refuseConsumer(in Input) bool {
 	case transactionalCommit:
 		c.reply(in.token, txn.Response{Code: partition.UnknownGroup})
 	case Commit:
-		if in.Request.Mode == offsets.CommitHeld {
+		if in.Request.Mode == offsets.CommitHeld || (in.Request.Mode == offsets.DeleteIfUnused && deletesUnsubscribed(&in.Request)) {
 			return false
 		}
 		c.reply(in.Token, offsets.CommitResponse{Code: partition.UnknownGroup})

@@ -33,10 +33,10 @@ type TopicCatalog interface {
 }
 
 // FirstUnhandled returns the first offset that a group of handlers or a share group still needs, for
-// each partition of its current inputs. Without a commit, that offset is -1. The result is empty for
+// each partition of its inputs. Without a commit, that offset is -1. The result is empty for
 // plain consumers.
 func (info *Info) FirstUnhandled(catalog TopicCatalog) map[partition.ID]offsets.Commit {
-	inputs := info.currentInputs(catalog)
+	inputs := info.inputs(catalog)
 	first := make(map[partition.ID]offsets.Commit)
 	for _, t := range inputs {
 		for n := range partition.PartitionID(len(t.Partitions)) {
@@ -62,8 +62,9 @@ func (info *Info) FirstUnhandled(catalog TopicCatalog) map[partition.ID]offsets.
 	return first
 }
 
-// currentInputs returns the application's topics that a group of handlers or a share group reads.
-func (info *Info) currentInputs(catalog TopicCatalog) map[partition.UUID]partition.Topic {
+// inputs returns the application's topics to which a group of handlers or a share group subscribes, or in which
+// it has offsets. The latter may be those of a stopped service that shares the group's name.
+func (info *Info) inputs(catalog TopicCatalog) map[partition.UUID]partition.Topic {
 	subscription := slices.Clone(info.Subscription)
 	for _, m := range info.Members {
 		subscription = append(subscription, m.Topics...)
@@ -78,16 +79,16 @@ func (info *Info) currentInputs(catalog TopicCatalog) map[partition.UUID]partiti
 	for _, c := range info.Commits {
 		isLive[c.ID.Topic] = isLive[c.ID.Topic] || !deploy.IsRetired(c.Commit.Metadata)
 	}
-	candidates := subscribedTopics(catalog, subscription)
-	if len(subscription) == 0 {
-		candidates = info.topicsWithProgress(catalog, isLive)
+	subscribed := subscribedTopics(catalog, subscription)
+	isRetired := func(t partition.Topic) bool {
+		live, hasCommits := isLive[t.ID]
+		return hasCommits && !live
+	}
+	if len(info.Members) == 0 && slices.ContainsFunc(subscribed, isRetired) {
+		subscribed = nil // another group has taken over, and it decides which of the inputs remain
 	}
 	inputs := make(map[partition.UUID]partition.Topic)
-	for _, t := range candidates {
-		live, hasCommits := isLive[t.ID]
-		if hasCommits && !live && len(info.Members) == 0 {
-			return nil // another group has taken over, and it decides which of the inputs remain
-		}
+	for _, t := range slices.Concat(subscribed, info.topicsWithProgress(catalog, isLive)) {
 		if topics.IsApplicationTopic(t.Config, catalog) {
 			inputs[t.ID] = t
 		}
@@ -119,8 +120,7 @@ func subscribedTopics(catalog TopicCatalog, subscription []string) (found []part
 	return found
 }
 
-// topicsWithProgress stands in for an unknown subscription, as of a stopped share group or of a group
-// that has just been restored.
+// topicsWithProgress returns the topics that count as the group's lag, whether or not it subscribes to them.
 func (info *Info) topicsWithProgress(catalog TopicCatalog, isLive map[partition.UUID]bool) (found []partition.Topic) {
 	reads := make(map[partition.UUID]bool)
 	for id, live := range isLive {

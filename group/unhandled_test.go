@@ -37,7 +37,7 @@ func (l topicList) TopicByID(id partition.UUID) (partition.Topic, bool) {
 	return l.Topics()[id[0]-1], true
 }
 
-func TestFirstUnhandledCoversCurrentInputsOfHandlers(t *testing.T) {
+func TestFirstUnhandledCoversTheInputsAndOffsetsOfHandlers(t *testing.T) {
 	catalog := topicList{"a", "b", "mail.again", "mail.dead", topics.WaitTopic("mail", "a"), "players.again"}
 	commit := func(topic byte, offset log.Offset, metadata string) offsets.FetchAnswer {
 		id := partition.ID{Topic: partition.UUID{topic}}
@@ -58,9 +58,10 @@ func TestFirstUnhandledCoversCurrentInputsOfHandlers(t *testing.T) {
 		info Info
 		want string
 	}{
-		"running":                {Info{Members: reads("a", "mail.again", "missing"), Commits: both}, "a/0=5 a/1=-1"},
+		"running":                {Info{Members: reads("a", "mail.again", "missing"), Commits: both[:1]}, "a/0=5 a/1=-1"},
+		"former input":           {Info{Members: reads("a", "mail.again"), Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
 		"during a deploy":        {Info{Members: append(reads("a", "mail.again"), reads("b", "mail.again")...), Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
-		"stopped":                {Info{Subscription: []string{"b", "mail.again"}, Commits: both}, "b/0=7 b/1=-1"},
+		"stopped":                {Info{Subscription: []string{"b", "mail.again"}, Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
 		"without commits":        {Info{Subscription: []string{"b", "mail.again"}}, "b/0=-1 b/1=-1"},
 		"pattern":                {Info{Subscription: []string{"b*", "a", "mail.again"}}, "a/0=-1 a/1=-1 b/0=-1 b/1=-1"},
 		"unknown subscription":   {Info{Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
@@ -68,9 +69,10 @@ func TestFirstUnhandledCoversCurrentInputsOfHandlers(t *testing.T) {
 		"now plain consumers":    {Info{Subscription: []string{"a"}, Commits: both}, ""},
 		"plain consumers":        {Info{Group: "audit", Commits: both}, ""},
 		"topic of the same name": {Info{Group: "players", Commits: both}, ""},
-		"share group":            {Info{Group: "workers", Share: true, Members: reads("b"), Commits: both}, "b/0=7 b/1=-1"},
+		"share group":            {Info{Group: "workers", Share: true, Members: reads("b"), Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
 		"stopped share group":    {Info{Group: "workers", Share: true, Commits: both[:1]}, "a/0=5 a/1=-1"},
-		"taken over":             {Info{Subscription: []string{"a", "b", "mail.again"}, Commits: retired}, ""},
+		"taken over":             {Info{Subscription: []string{"a", "b", "mail.again"}, Commits: retired[:1]}, ""},
+		"taken over, but one":    {Info{Subscription: []string{"a", "b", "mail.again"}, Commits: retired}, "b/0=7 b/1=-1"},
 		"taking over":            {Info{Members: reads("a", "b", "mail.again"), Commits: retired}, "a/1=-1 b/0=7 b/1=-1"},
 		"partly taken over":      {Info{Subscription: []string{"a", "mail.again"}, Commits: partlyRetired}, "a/0=5"},
 		"former input retired":   {Info{Subscription: []string{"b", "mail.again"}, Commits: retired}, "b/0=7 b/1=-1"},

@@ -27,6 +27,12 @@ type CompactConfig struct {
 	// Zero means 24 hours.
 	TombstoneAge time.Duration
 
+	// NeededFrom returns the offset from which expired tombstones must stay, or upTo if none must. A pass
+	// calls it at most once, and only if a tombstone may have expired. It may block.
+	//
+	// Nil means that all expired tombstones are removed.
+	NeededFrom func(upTo Offset) Offset
+
 	// DropRedundantMarkers removes a commit marker at once if its producer's next marker is a commit
 	// too. A lagging replica then learns the verdict later, so an unclean election can lose more
 	// transactions.
@@ -96,6 +102,9 @@ type Compaction struct {
 	BytesIn, BytesOut     int64
 	Tombstones            int64 // number of tombstones removed
 
+	// HeldBytes is the size of the expired tombstones that NeededFrom keeps. It is also set if Ran is false.
+	HeldBytes int64
+
 	// CleanTo is the offset below which the pass has seen every key. Among the records below it,
 	// only the newest one of each key remains.
 	CleanTo Offset
@@ -128,6 +137,7 @@ func (l *Log) Compact(ctx context.Context, now time.Time, cfg CompactConfig) (Co
 	p.bounds, p.truncationCount = l.bounds, l.truncationCount()
 	p.cfg.UpTo = min(cfg.UpTo, l.Stable(cfg.UpTo))
 	l.releaseMaintenanceLock()
+	p.neededFrom = p.cfg.lazyNeededFrom()
 	withoutSpill := p
 	withoutSpill.mustNotSpill = true
 	err := p.run()
@@ -152,6 +162,7 @@ type compactionPass struct {
 	truncationCount int
 	onlyExpires     bool // the pass removes expired tombstones, and ignores the uncompacted records
 	mustNotSpill    bool
+	neededFrom      func() Offset
 
 	mapOverflowed bool
 	spill         *keySpill // nil unless the keys are in a temporary file
@@ -190,6 +201,7 @@ func (p *compactionPass) run() (err error) {
 	c := compactionParams{
 		keyOffsets: keys, spill: p.spill, now: p.now, tombstoneRetentionMillis: p.cfg.TombstoneAge.Milliseconds(), maxDecompressedBytes: MaxInflatedBytes,
 		isLastBatchOfProducer: p.log.producers.isLastBatchOfProducer, isAborted: p.isAborted, redundantMarkers: p.redundant,
+		neededFrom: p.neededFrom,
 	}
 	p.total.nextDeleteHorizon = noDeleteHorizon
 	for _, g := range p.policy.groupSegmentsForMerge(chosen, keys.endOffset) {
@@ -215,9 +227,15 @@ func (p *compactionPass) chooseScope(chosen []compactionCandidate) bool {
 	if p.cfg.MinFreed > 0 { // the pass would defer the same segments again
 		dirtyFrom = max(dirtyFrom, hints.examinedBelow)
 	}
-	if !p.policy.shouldCompact(chosen, dirtyFrom, p.bounds.nextDeleteHorizon, p.now) {
+	horizon := p.bounds.nextDeleteHorizon
+	if hints.held.bytes > 0 && p.neededFrom() <= hints.held.from { // a pass would keep them again
+		horizon = hints.horizonOfUnheld
+		p.result.HeldBytes = hints.held.bytes
+	}
+	if !p.policy.shouldCompact(chosen, dirtyFrom, horizon, p.now) {
 		return false
 	}
+	hints.held = heldTombstones{}
 	p.onlyExpires = !p.policy.shouldCompact(chosen, dirtyFrom, noDeleteHorizon, p.now)
 	if !p.onlyExpires || hints.deleteHorizons == nil {
 		hints.deleteHorizons = map[compactionCandidate]int64{}
@@ -236,9 +254,16 @@ func (p *compactionPass) finish(end Offset) error {
 		horizon = min(horizon, p.bounds.nextDeleteHorizon) // the pass has kept expired tombstones too
 		p.result.More = horizon <= p.now
 	}
+	if held := p.total.held; held.bytes > 0 { // so that they are removed after a restart too
+		horizon = min(horizon, held.horizon)
+	}
 	p.setResult(compactedBelow)
 	if err := p.saveProgress(compactedBelow, horizon); err != nil {
 		return err
+	}
+	if p.deferred == nil {
+		p.log.compactionHints.held = p.total.held
+		p.log.compactionHints.horizonOfUnheld = p.total.nextDeleteHorizon
 	}
 	if !p.onlyExpires {
 		p.log.compactionHints.examinedBelow = end
@@ -261,6 +286,7 @@ func (p *compactionPass) setResult(end Offset) {
 	p.result.RecordsIn, p.result.RecordsOut = s.recordsIn, s.recordsOut
 	p.result.BytesIn, p.result.BytesOut = s.bytesIn, s.bytesOut
 	p.result.Tombstones, p.result.CleanTo = s.tombstonesRemoved, end
+	p.result.HeldBytes = s.held.bytes
 }
 
 // saveProgress durably records the offset that the pass has reached and the next delete horizon.

@@ -58,6 +58,9 @@ type compactionParams struct {
 	// keepTombstones means that no tombstone or marker is removed or gets a delete horizon.
 	keepTombstones bool
 
+	// neededFrom returns the offset from which expired tombstones stay. It may block. Nil means that none stay.
+	neededFrom func() Offset
+
 	// maxDecompressedBytes is the maximum decompressed size of a batch's records. Rewriting never
 	// grows a batch beyond it.
 	maxDecompressedBytes int
@@ -79,8 +82,10 @@ type compactionStats struct {
 	tombstonesRemovedBelow Offset
 
 	// nextDeleteHorizon is the earliest time at which another pass can remove a tombstone, or
-	// noDeleteHorizon.
+	// noDeleteHorizon. It ignores those in held.
 	nextDeleteHorizon int64
+
+	held heldTombstones
 }
 
 const noDeleteHorizon int64 = math.MaxInt64
@@ -96,6 +101,7 @@ func (s *compactionStats) add(o compactionStats) {
 	s.tombstonesRemoved += o.tombstonesRemoved
 	s.tombstonesRemovedBelow = max(s.tombstonesRemovedBelow, o.tombstonesRemovedBelow)
 	s.nextDeleteHorizon = min(s.nextDeleteHorizon, o.nextDeleteHorizon)
+	s.held.add(o.held)
 }
 
 // A batchCompactor turns the batches of adjacent segments into those of one compacted segment. It
@@ -109,6 +115,7 @@ type batchCompactor struct {
 	nextOffset Offset // expected first offset of the next batch
 	lastEpoch  Epoch  // epoch of the previous batch
 	gapFiller  gapFillerBatch
+	holdFrom   Offset // the result of neededFrom, once a batch has expired tombstones
 
 	keptRecordsBuf, rebasedRecordsBuf []byte // record buffers, reused between batches
 }
@@ -116,7 +123,7 @@ type batchCompactor struct {
 // newBatchCompactor returns a compactor for size bytes of batches that start at offset first.
 func newBatchCompactor(c compactionParams, first Offset, size int64) *batchCompactor {
 	return &batchCompactor{
-		compactionParams: c, nextOffset: first, lastEpoch: NoEpoch, inputSize: size,
+		compactionParams: c, nextOffset: first, lastEpoch: NoEpoch, inputSize: size, holdFrom: math.MaxInt64,
 		stats:         compactionStats{nextDeleteHorizon: noDeleteHorizon},
 		maxOutputSize: math.MaxInt32, // every position must fit into an index entry
 	}
@@ -152,6 +159,9 @@ func (r *batchCompactor) compactBatch(dst []byte, b Batch) ([]byte, error) {
 		} else if aborted {
 			return r.removeRecords(dst, b), nil
 		}
+	}
+	if r.neededFrom != nil && r.deleteHorizonPassed(b) { // before the decompression takes memory that others wait for
+		r.holdFrom = r.neededFrom()
 	}
 	err := r.keyOffsets.decompressionBudget.withDecompressedRecords(context.Background(), b, r.maxDecompressedBytes, func(records []byte) (err error) {
 		dst, err = r.compactRecords(dst, b, records)
@@ -312,6 +322,10 @@ func (r *batchCompactor) filterBatch(b Batch, records []byte) (filteredRecords, 
 		switch {
 		case h.tombstone && r.keepTombstones:
 		case h.tombstone && expired && r.isOnlyRecordOfKey(h):
+			if h.offset >= r.holdFrom {
+				r.stats.held.add(heldTombstones{from: h.offset, bytes: int64(h.endPos - h.startPos), horizon: b.BaseTimestamp()})
+				break
+			}
 			drop = true
 			r.stats.tombstonesRemoved++
 			r.stats.tombstonesRemovedBelow = max(r.stats.tombstonesRemovedBelow, h.offset+1)

@@ -22,6 +22,11 @@ type compactionHints struct {
 	// deleteHorizons has the next delete horizon of the segments in which a pass for expired tombstones has
 	// found none, since the last pass over new records.
 	deleteHorizons map[compactionCandidate]int64
+
+	// held describes the expired tombstones that the last pass has kept, if it has examined all. horizonOfUnheld
+	// is then the next delete horizon of the other tombstones and the markers.
+	held            heldTombstones
+	horizonOfUnheld int64
 }
 
 // compactGroup compacts a group of segments as far as that is worthwhile and the free space allows.
@@ -89,7 +94,7 @@ func (p *compactionPass) shouldRewrite(c compactionParams, s *segment, described
 		return false, err
 	case !stats.outputDiffers:
 		p.total.add(stats)
-		if p.onlyExpires {
+		if p.onlyExpires && stats.held.bytes == 0 {
 			horizons[described] = stats.nextDeleteHorizon
 		}
 		return false, nil

@@ -31,6 +31,9 @@ type (
 		Seen   log.Offset
 		Topic  UUID
 		Config TopicConfig
+		// OnlyValues means that the sender is of 0.10.0, and does not know Config.Defaults. An unchanged
+		// value then keeps its mark.
+		OnlyValues bool
 	}
 
 	// ReplaceTopicConfigRequest replaces a topic's whole configuration, provided that it is still the
@@ -40,6 +43,8 @@ type (
 	ReplaceTopicConfigRequest struct {
 		Seen   log.Offset
 		Change ChangeTopic
+
+		OnlyValues bool // as in AlterTopicRequest
 	}
 
 	// ReassignRequest moves a partition to Replicas, given in order of preference. An empty list
@@ -130,12 +135,16 @@ func (m *AlterTopicRequest) Encode(w *wire.Writer) {
 	w.Field(1, m.Config.encodeCleanupSettingsIfSet)
 	w.Field(2, m.Config.encodeTimestampSettingsIfSet)
 	w.Field(3, m.Config.encodeKeyHistoryIfSet)
+	if !m.OnlyValues {
+		w.Field(4, m.Config.encodeMarks)
+	}
 }
 
 // DecodeAlterTopicRequest is the inverse of Encode. The config is not validated.
 func DecodeAlterTopicRequest(b []byte) (AlterTopicRequest, error) {
 	d := newDecoder(b)
 	m := AlterTopicRequest{Seen: d.readOffset(), Topic: d.ID(), Config: d.readTopicConfig()}
+	var marks optionalMarks
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		switch field {
 		case 1:
@@ -144,8 +153,12 @@ func DecodeAlterTopicRequest(b []byte) (AlterTopicRequest, error) {
 			m.Config.decodeTimestampSettings(r)
 		case 3:
 			m.Config.KeyHistory = r.Bool()
+		case 4:
+			marks = decodeMarks(r)
 		}
 	})
+	m.Config = marks.applyTo(m.Config)
+	m.OnlyValues = !marks.present
 	return m, err
 }
 
@@ -153,13 +166,29 @@ func DecodeAlterTopicRequest(b []byte) (AlterTopicRequest, error) {
 func (m *ReplaceTopicConfigRequest) Encode(w *wire.Writer) {
 	w.Int64(int64(m.Seen))
 	m.Change.encodeComplete(w)
+	if !m.OnlyValues {
+		w.Field(1, func(w *wire.Writer) {
+			m.Change.Expect.encodeMarks(w)
+			m.Change.Config.encodeMarks(w)
+		})
+	}
 }
 
 // DecodeReplaceTopicConfigRequest is the inverse of Encode. The config is not validated.
 func DecodeReplaceTopicConfigRequest(b []byte) (ReplaceTopicConfigRequest, error) {
 	d := newDecoder(b)
 	m := ReplaceTopicConfigRequest{Seen: d.readOffset(), Change: d.readCompleteChangeTopic()}
-	return m, d.skipOptionalFields()
+	var expected, marks optionalMarks
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		if field == 1 {
+			expected = decodeMarks(r)
+			marks = decodeMarks(r)
+		}
+	})
+	m.Change.Expect = expected.applyTo(m.Change.Expect)
+	m.Change.Config = marks.applyTo(m.Change.Config)
+	m.OnlyValues = !marks.present
+	return m, err
 }
 
 // Encode appends m to a message.

@@ -45,6 +45,9 @@ import (
 //	    26 CreateTopic      as type 16; from level 14 on, if the topic has KeyHistory
 //	    27 ChangeTopic      as type 17, then KeyHistory bool for each config; likewise
 //	    28 RestoreTopic     as type 18; likewise
+//	    29 with choices     the type and fields of a CreateTopic, ChangeTopic or RestoreTopic, then marks
+//	                        for each config; from level 16 on, if any differ from those of
+//	                        [TopicConfig.WithoutChoices], which apply to all other records
 //
 //	broker   id int32, epoch int64, addr string, rack string, directory 16 bytes,
 //	         incarnation 16 bytes, fenced bool, status, voter only bool
@@ -56,6 +59,7 @@ import (
 //	hash     1 byte, the KeyHash of all configs that follow
 //	extension  key hash 1 byte; segment age, min and max compaction lag and tombstone
 //	         retention, each int64 of nanoseconds; compact and delete bool
+//	marks    1 byte, the settings that are defaults: bit 0 Retention, 1 RetentionBytes, 2 KeyHash
 //	timestamps log append time bool; max timestamp age and ahead, each int64 of nanoseconds
 //	additions  timestamps, Kafka configs string, formerly compacted bool
 //	state    replicas, origin, target, ISR, ELR, last known ELR: each uvarint and that
@@ -100,6 +104,7 @@ const (
 	typeCreateTopicWithKeyHistory
 	typeChangeTopicWithKeyHistory
 	typeRestoreTopicWithKeyHistory
+	typeWithChoices
 )
 
 // Decoding limits, which are far above anything that is written, and the minimum encoded sizes of
@@ -121,75 +126,86 @@ func EncodeRecords(recs []Record) []byte {
 	w.Uint8(recordsFormatVersion)
 	w.Count(len(recs))
 	for _, rec := range recs {
-		switch r := rec.(type) {
-		case RegisterBroker:
-			w.Uint8(typeRegisterBroker)
-			r.Broker.Encode(&w)
-			encodeList(&w, r.Suspect, ID.Encode)
-		case ChangeBroker:
-			w.Uint8(typeChangeBroker)
-			w.Int32(int32(r.ID))
-			w.Int64(int64(r.Epoch))
-			w.Bool(r.Fenced)
-			w.Uint8(packBrokerStatusFlags(r.Stopping, r.Full))
-		case CreateTopic:
-			r.encode(&w)
-		case ChangeTopic:
-			r.encode(&w)
-		case ChangePartition:
-			w.Uint8(typeChangePartition)
-			r.ID.Encode(&w)
-			r.State.Encode(&w)
-			encodeList(&w, r.Members, Member.Encode)
-		case DeleteTopic:
-			w.Uint8(typeDeleteTopic)
-			w.ID(r.Topic)
-		case AddPartitions:
-			w.Uint8(typeAddPartitions)
-			w.ID(r.Topic)
-			w.Int64(int64(r.Expect))
-			encodeList(&w, r.Partitions, (*State).Encode)
-			encodeList(&w, r.Members, Member.Encode)
-		case SetLevel:
-			w.Uint8(typeSetLevel)
-			w.Int32(r.Level)
-		case RemoveBroker:
-			w.Uint8(typeRemoveBroker)
-			w.Int32(int32(r.ID))
-			w.Int64(int64(r.Epoch))
-		case PinLeader:
-			w.Uint8(typePinLeader)
-			r.encode(&w)
-		case SetResize:
-			w.Uint8(typeSetResize)
-			r.Resize.encode(&w)
-		case RestoreTopic:
-			r.encode(&w)
-		case FinishRestore:
-			w.Uint8(typeFinishRestore)
-			w.String(r.Mark)
-		case SetPlacement:
-			w.Uint8(typeSetPlacement)
-			r.encode(&w)
-		case SetVoterPlacement:
-			w.Uint8(typeSetVoterPlacement)
-			r.Placement.encode(&w)
-		case ConfirmDeletions:
-			w.Uint8(typeConfirmDeletions)
-			w.Int32(int32(r.Broker))
-			w.Int64(int64(r.Through))
-		case BeginOutage:
-			w.Uint8(typeBeginOutage)
-			r.Broker.Encode(&w)
-		case EndOutages:
-			w.Uint8(typeEndOutages)
-			w.Int32(int32(r.Leader))
-		case ChangeACLs:
-			w.Uint8(typeChangeACLs)
-			w.Blob(r.Change)
+		marks := marksToStore(rec)
+		if marks != nil {
+			w.Uint8(typeWithChoices)
+		}
+		encodeRecord(&w, rec)
+		for _, m := range marks {
+			w.Uint8(uint8(m))
 		}
 	}
 	return w.Bytes()
+}
+
+func encodeRecord(w *wire.Writer, rec Record) {
+	switch r := rec.(type) {
+	case RegisterBroker:
+		w.Uint8(typeRegisterBroker)
+		r.Broker.Encode(w)
+		encodeList(w, r.Suspect, ID.Encode)
+	case ChangeBroker:
+		w.Uint8(typeChangeBroker)
+		w.Int32(int32(r.ID))
+		w.Int64(int64(r.Epoch))
+		w.Bool(r.Fenced)
+		w.Uint8(packBrokerStatusFlags(r.Stopping, r.Full))
+	case CreateTopic:
+		r.encode(w)
+	case ChangeTopic:
+		r.encode(w)
+	case ChangePartition:
+		w.Uint8(typeChangePartition)
+		r.ID.Encode(w)
+		r.State.Encode(w)
+		encodeList(w, r.Members, Member.Encode)
+	case DeleteTopic:
+		w.Uint8(typeDeleteTopic)
+		w.ID(r.Topic)
+	case AddPartitions:
+		w.Uint8(typeAddPartitions)
+		w.ID(r.Topic)
+		w.Int64(int64(r.Expect))
+		encodeList(w, r.Partitions, (*State).Encode)
+		encodeList(w, r.Members, Member.Encode)
+	case SetLevel:
+		w.Uint8(typeSetLevel)
+		w.Int32(r.Level)
+	case RemoveBroker:
+		w.Uint8(typeRemoveBroker)
+		w.Int32(int32(r.ID))
+		w.Int64(int64(r.Epoch))
+	case PinLeader:
+		w.Uint8(typePinLeader)
+		r.encode(w)
+	case SetResize:
+		w.Uint8(typeSetResize)
+		r.Resize.encode(w)
+	case RestoreTopic:
+		r.encode(w)
+	case FinishRestore:
+		w.Uint8(typeFinishRestore)
+		w.String(r.Mark)
+	case SetPlacement:
+		w.Uint8(typeSetPlacement)
+		r.encode(w)
+	case SetVoterPlacement:
+		w.Uint8(typeSetVoterPlacement)
+		r.Placement.encode(w)
+	case ConfirmDeletions:
+		w.Uint8(typeConfirmDeletions)
+		w.Int32(int32(r.Broker))
+		w.Int64(int64(r.Through))
+	case BeginOutage:
+		w.Uint8(typeBeginOutage)
+		r.Broker.Encode(w)
+	case EndOutages:
+		w.Uint8(typeEndOutages)
+		w.Int32(int32(r.Leader))
+	case ChangeACLs:
+		w.Uint8(typeChangeACLs)
+		w.Blob(r.Change)
+	}
 }
 
 // DecodeRecords is the inverse of [EncodeRecords]. If the entry has a version or record type that
@@ -206,7 +222,7 @@ func DecodeRecords(b []byte) ([]Record, error) {
 		if d.failed() {
 			break
 		}
-		rec, ok := d.readRecord(kind)
+		rec, ok := d.readRecordWithMarks(kind)
 		if !ok {
 			return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata record of type %d", kind)}
 		}

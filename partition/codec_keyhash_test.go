@@ -12,6 +12,7 @@ import (
 func topicWithKeyHash(h KeyHash) Topic {
 	topic := sampleRecordsOfEveryType()[2].(CreateTopic).Topic
 	topic.Config.KeyHash = h
+	topic.Config = topic.Config.WithoutChoices()
 	return topic
 }
 
@@ -55,7 +56,7 @@ func TestCreateTopicRequestSeparatesUnspecifiedHashFromXXHash64(t *testing.T) {
 	TopicConfig{Name: "a"}.encode(&released)
 	for fields, req := range map[string]CreateTopicRequest{
 		"":       {Config: TopicConfig{Name: "a"}},
-		"010100": {Config: TopicConfig{Name: "a", KeyHash: XXHash64}},
+		"010100": {Config: TopicConfig{Name: "a", KeyHash: XXHash64}.WithoutChoices()},
 		"060101": {Config: TopicConfig{Name: "a"}, ChooseKeyHash: true},
 	} {
 		var w wire.Writer

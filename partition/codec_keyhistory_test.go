@@ -24,6 +24,7 @@ func TestKeyHistoryEncodingMatchesGoldenFile(t *testing.T) {
 	create := CreateTopic{Topic: topic, Members: []Member{{1, 2}}}
 	longer := topic.Config
 	longer.Retention = -1
+	longer = longer.WithoutChoices()
 	var got []string
 	for _, rec := range []Record{
 		create,
@@ -68,9 +69,10 @@ func requireOptionalField[T any, P interface {
 func TestKeyHistoryIsAnOptionalFieldOfMessages(t *testing.T) {
 	off, on := TopicConfig{Name: "a", LogAppendTime: true}, TopicConfig{Name: "a", LogAppendTime: true, KeyHistory: true}
 	requireOptionalField(t, DecodeCreateTopicRequest, CreateTopicRequest{Config: off}, CreateTopicRequest{Config: on})
-	requireOptionalField(t, DecodeAlterTopicRequest, AlterTopicRequest{Config: off}, AlterTopicRequest{Config: on})
-	off.KeyHash = XXHash64 // the following messages describe existing topics
-	on.KeyHash = XXHash64
+	requireOptionalField(t, DecodeAlterTopicRequest, AlterTopicRequest{Config: off, OnlyValues: true}, AlterTopicRequest{Config: on})
+	existing := TopicConfig{KeyHash: XXHash64}.WithoutChoices() // the following messages describe such topics
+	off = off.WithKeyHashOf(existing)
+	on = on.WithKeyHashOf(existing)
 	requireOptionalField(t, DecodeRestoreTopicRequest, RestoreTopicRequest{Config: off}, RestoreTopicRequest{Config: on})
 	requireOptionalField(t, DecodeImage, Image{Topics: []Topic{{Config: off}, {Config: off}}}, Image{Topics: []Topic{{Config: off}, {Config: on}}})
 }
@@ -82,7 +84,8 @@ func TestKeyHistoryLiftsOnlyDefaultRetentionLimits(t *testing.T) {
 	require.EqualValues(t, -1, created.RetentionBytes)
 
 	for name, tt := range map[string]struct{ stored, change, want TopicConfig }{
-		"defaults":      {want: TopicConfig{Retention: -1, RetentionBytes: -1}},
+		"defaults":      {want: created},
+		"chosen limits": {stored: TopicConfig{Retention: week, RetentionBytes: size}, want: TopicConfig{Retention: week, RetentionBytes: size}},
 		"stored limits": {stored: TopicConfig{Retention: time.Hour, RetentionBytes: 5}, want: TopicConfig{Retention: time.Hour, RetentionBytes: 5}},
 		"named limits":  {change: TopicConfig{Retention: week, RetentionBytes: size}, want: TopicConfig{Retention: week, RetentionBytes: size}},
 		"already on":    {stored: TopicConfig{KeyHistory: true, Retention: week, RetentionBytes: size}, want: TopicConfig{Retention: week, RetentionBytes: size}},

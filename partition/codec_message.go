@@ -461,6 +461,7 @@ func (m *Image) Encode(w *wire.Writer) {
 		}
 	})
 	w.Field(14, func(w *wire.Writer) { encodeTopicsWithKeyHistory(w, m.Topics) })
+	w.Field(15, func(w *wire.Writer) { encodeTopicMarks(w, m.Topics) })
 }
 
 // DecodeImage is the inverse of Encode.
@@ -470,6 +471,7 @@ func DecodeImage(b []byte) (Image, error) {
 	m.Brokers = decodeList(d, maxListLength, minEncodedBrokerSize, decodeBroker)
 	d.keyHash = XXHash64 // field 2 lists the topics that have another
 	m.Topics = decodeList(d, maxListLength, minEncodedTopicSize, func(*wire.Reader) Topic { return d.readTopic() })
+	var marks map[int]optionalMarks
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		switch field {
 		case 1:
@@ -501,8 +503,13 @@ func DecodeImage(b []byte) (Image, error) {
 			m.ReportsAge = true
 		case 14:
 			decodeTopicsWithKeyHistory(r, m.Topics)
+		case 15:
+			marks = decodeTopicMarks(r)
 		}
 	})
+	for i := range m.Topics {
+		m.Topics[i].Config = marks[i].applyTo(m.Topics[i].Config)
+	}
 	return m, err
 }
 
@@ -527,12 +534,14 @@ func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 			w.Bool(true)
 		}
 	})
+	w.Field(7, m.Config.encodeMarksIfChosen)
 }
 
 // DecodeCreateTopicRequest is the inverse of Encode. The config is not validated.
 func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 	d := newDecoder(b)
 	m := CreateTopicRequest{Config: d.readTopicConfig()}
+	var marks optionalMarks
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		switch field {
 		case 1:
@@ -547,8 +556,11 @@ func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 			m.Config.KeyHistory = r.Bool()
 		case 6:
 			m.ChooseKeyHash = r.Bool()
+		case 7:
+			marks = decodeMarks(r)
 		}
 	})
+	m.Config = marks.applyTo(m.Config)
 	return m, err
 }
 

@@ -17,7 +17,7 @@ func topicWithAllSettings() Topic {
 		ID: UUID{1},
 		Config: TopicConfig{
 			Name: "rides", KeyHash: Murmur2, SegmentAge: time.Hour, LogAppendTime: true, MaxTimestampAge: time.Minute, MaxTimestampAhead: -1,
-		}.WithDefaults(1, false),
+		}.WithDefaults(1, false).WithoutChoices(),
 		Partitions:   []*State{{Replicas: ids(1), ISR: ids(1), Leader: 1}},
 		KafkaConfigs: "flush.ms=5\n",
 	}

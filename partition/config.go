@@ -58,7 +58,8 @@ const (
 // A TopicConfig is the configuration of a topic. Only Name is required. The defaults favor
 // durability over speed and retain records for seven days.
 //
-// When a TopicConfig is used to alter a topic, zero fields leave the current settings unchanged.
+// When a TopicConfig is used to alter a topic, zero fields leave the current settings unchanged,
+// and [UseDefault] restores the default of a retention setting.
 // Kafka's admin requests, sent to a Kafka listener, can make a few changes that Client.AlterTopic
 // cannot: they can change SegmentBytes, lower MaxBatchBytes, and turn off any bool field except
 // KeyHistory.
@@ -95,16 +96,16 @@ type TopicConfig struct {
 	// Retention, or within a minute if that is longer. Retention does not apply to the committed
 	// offsets of consumer groups, which are kept as long as the topic exists.
 	//
-	// Zero means 7 days, or forever with KeyHistory. -1 means forever. A record also outlasts those
-	// 7 days until its handlers, processes and share groups have finished it. Exactly 7 days counts as
-	// that default, so choose another value if records must be erased on time.
+	// Zero means the default: 7 days, or forever with KeyHistory. Under that default, a record also stays
+	// until its handlers, processes and share groups have finished it. A chosen value is a hard limit.
+	// -1 means forever.
 	Retention time.Duration
 
 	// RetentionBytes limits the size of each partition (retention.bytes). The oldest segments are
 	// deleted as long as at least this many bytes remain, so a partition can be somewhat larger.
 	//
 	// Zero means no limit, except on an in-memory broker and without KeyHistory, where it means
-	// 256 MiB, or less if the broker's memory is full. That value waits for handlers there, like the
+	// 256 MiB, or less if the broker's memory is full. That default waits for handlers, like the
 	// default Retention. -1 means no limit.
 	RetentionBytes int64
 
@@ -139,9 +140,9 @@ type TopicConfig struct {
 	// KeyHash is the hash function that maps a record's key to a partition. It cannot be changed
 	// later. Murmur2 puts a key in the same partition as Kafka's Java client does.
 	//
-	// Zero means Murmur2, or XXHash64 if one of the application's topics has that, so that topics
-	// with equally many partitions stay co-partitioned. When the topic already exists, zero matches
-	// any hash function.
+	// Zero means Murmur2, or XXHash64 if one of the application's topics has that by default, so that
+	// topics with equally many partitions stay co-partitioned. When the topic already exists, zero
+	// matches any hash function.
 	KeyHash KeyHash
 
 	// SegmentAge is the maximum time for which a segment accepts new records before a new one is
@@ -168,7 +169,8 @@ type TopicConfig struct {
 	// that it deletes (delete.retention.ms). A consumer that lags by more than this may miss the
 	// deletion.
 	//
-	// Zero means one day. -1 means forever.
+	// Zero means the default: one day, and until the topic's handlers have finished the tombstone. A
+	// chosen value is a hard limit. -1 means forever.
 	TombstoneRetention time.Duration
 
 	// CompactAndDelete enables compaction, like Compact, but also applies Retention and
@@ -205,9 +207,14 @@ type TopicConfig struct {
 	//
 	// The default is off.
 	KeyHistory bool `json:",omitzero"`
+
+	// Defaults marks the values that were filled in because their field was zero. It is set in the
+	// configuration of an existing topic, so that passing that on turns no default into a choice.
+	// A program need not set it.
+	Defaults TopicDefaults `json:",omitzero"`
 }
 
-// WithDefaults returns c with each zero field replaced by its default. brokers is the number of
+// WithDefaults returns c with each zero field replaced by its default, and marked in Defaults. brokers is the number of
 // brokers in the cluster, or of voters if that is larger, and inMemory selects the defaults of an
 // in-memory broker. KeyHash and the fields after it stay zero.
 func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
@@ -225,12 +232,14 @@ func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 		if c.KeyHistory {
 			c.Retention = -1
 		}
+		c.Defaults.Retention = c.Retention
 	}
 	if c.RetentionBytes == 0 {
 		c.RetentionBytes = -1
 		if inMemory && !c.KeyHistory {
 			c.RetentionBytes = defaultInMemoryRetentionBytes
 		}
+		c.Defaults.RetentionBytes = c.RetentionBytes
 	}
 	if c.SegmentBytes == 0 {
 		c.SegmentBytes = defaultSegmentBytes
@@ -239,22 +248,14 @@ func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 		c.MaxBatchBytes = defaultMaxBatchBytes
 	}
 	c.Compact = c.Compact || c.CompactAndDelete
-	return c
-}
-
-// HasDefaultRetention reports whether Retention is seven days, which makes it wait for handlers. Only
-// the value is stored, so a topic that explicitly set seven days also counts.
-func (c TopicConfig) HasDefaultRetention() bool { return c.Retention == defaultRetention }
-
-// HasDefaultSize reports whether the topic is not compacted and RetentionBytes is 256 MiB, the
-// default on in-memory brokers. Such a topic retains less when a broker's memory is full. Only the
-// value is stored, so a topic that explicitly set 256 MiB also counts.
-func (c TopicConfig) HasDefaultSize() bool {
-	return c.RetentionBytes == defaultInMemoryRetentionBytes && !c.Compact
+	return c.withMarks(c.markedSettings())
 }
 
 // Level returns the lowest metadata level at which a topic can have this configuration.
 func (c TopicConfig) Level() int32 {
+	if c.hasChoices() {
+		return LevelOfChoices
+	}
 	if c.KeyHash == XXHash64 { // a topic that is stored without a hash has this one
 		c.KeyHash = 0
 	}

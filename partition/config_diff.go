@@ -53,7 +53,7 @@ func (c TopicConfig) differences(want TopicConfig) []configDiff {
 }
 
 // Matches reports whether a topic with configuration c satisfies a request for want. A zero field
-// of want matches any value.
+// of want matches any value, and Defaults is ignored.
 func (c TopicConfig) Matches(want TopicConfig) bool { return len(c.differences(want)) == 0 }
 
 // Mismatch returns nil if c matches want. Otherwise it returns an error that matches [TopicExists]
@@ -66,7 +66,8 @@ func (c TopicConfig) Mismatch(want TopicConfig) error {
 // applied. If change modifies a field that Client.AlterTopic cannot change, the error matches
 // [InvalidTopic] and names the call to use instead, if there is one.
 //
-// Turning on KeyHistory lifts each retention limit that has a default value, unless change sets it.
+// A limit that change sets becomes a choice, unless change marks it as a default. Turning on KeyHistory
+// lifts each default limit, unless change sets it.
 func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 	var others []configDiff
 	for _, d := range c.differences(change) {
@@ -78,20 +79,23 @@ func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 		return c, err
 	}
 	change.Compact = change.Compact || change.CompactAndDelete
+	marks := c.markedSettings()
 	if change.KeyHistory && !c.KeyHistory {
-		if c.Retention == defaultRetention {
+		if marks&retentionSetting != 0 {
 			c.Retention = -1
 		}
-		if c.RetentionBytes == defaultInMemoryRetentionBytes {
+		if marks&retentionBytesSetting != 0 {
 			c.RetentionBytes = -1
 		}
 	}
+	changed := change.withMarks(retentionSetting | retentionBytesSetting).markedSettings()
+	marks = (marks &^ changed) | (change.markedSettings() & changed)
 	for _, group := range topicSettings {
 		for _, s := range group.settings {
 			s.copyIfSet(&c, &change)
 		}
 	}
-	return c, nil
+	return c.withMarks(marks), nil
 }
 
 // configDiffError returns an error with the given code that lists all differences, or nil if there

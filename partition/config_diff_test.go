@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -41,22 +40,12 @@ func TestTopicConfigMismatchErrorNamesFieldAndHowToChangeIt(t *testing.T) {
 // Mismatch must compare every field of TopicConfig, including fields that are added later.
 func TestTopicConfigComparisonCoversEveryField(t *testing.T) {
 	var want TopicConfig
-	v := reflect.ValueOf(&want).Elem()
-	for _, field := range v.Fields() {
-		switch {
-		case field.CanInt():
-			field.SetInt(7)
-		case field.CanUint():
-			field.SetUint(1)
-		case field.Kind() == reflect.Bool:
-			field.SetBool(true)
-		default:
-			field.SetString("x")
-		}
+	for _, field := range settingFields() {
+		want = withField(want, field.Name, 7)
 	}
 	text := TopicConfig{Name: "rides"}.Mismatch(want).Error()
-	for field := range v.Type().Fields() {
+	for _, field := range settingFields() {
 		require.Contains(t, text, field.Name+" is ")
 	}
-	require.Equal(t, v.NumField()-1, strings.Count(text, "; "), "one line: %s", text)
+	require.Equal(t, len(settingFields())-1, strings.Count(text, "; "), "one line: %s", text)
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// topicSettings has a row for each field of [TopicConfig], grouped by the metadata level that
+// topicSettings has a row for each setting of [TopicConfig], grouped by the metadata level that
 // introduced it. Validate, Level, Matches, Mismatch and With are derived from it, and report problems
 // in its order.
 //

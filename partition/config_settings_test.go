@@ -3,11 +3,18 @@ package partition
 import (
 	"math"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
+
+// settingFields returns the fields of TopicConfig that are settings.
+func settingFields() []reflect.StructField {
+	all := reflect.VisibleFields(reflect.TypeFor[TopicConfig]())
+	return slices.DeleteFunc(all, func(f reflect.StructField) bool { return f.Name == "Defaults" })
+}
 
 // withField returns c with the named field set to v. A bool or string field gets a non-zero value.
 func withField(c TopicConfig, name string, v int64) TopicConfig {
@@ -25,7 +32,7 @@ func withField(c TopicConfig, name string, v int64) TopicConfig {
 }
 
 func TestEveryTopicConfigFieldHasOneRowInTopicSettings(t *testing.T) {
-	for field := range reflect.TypeFor[TopicConfig]().Fields() {
+	for _, field := range settingFields() {
 		diffs := TopicConfig{}.differences(withField(TopicConfig{}, field.Name, 1))
 		require.Len(t, diffs, 1, "rows of topicSettings that access %s", field.Name)
 		require.Equal(t, field.Name, diffs[0].field)
@@ -42,8 +49,8 @@ func TestEveryTopicSettingIsStoredInRecordOfItsLevel(t *testing.T) {
 
 		typeCreateTopicWithKeyHistory: levelOfKeyHistory,
 	}
-	for field := range reflect.TypeFor[TopicConfig]().Fields() {
-		c := withField(TopicConfig{KeyHash: XXHash64}, field.Name, 1)
+	for _, field := range settingFields() {
+		c := withField(TopicConfig{KeyHash: XXHash64}, field.Name, 1).WithoutChoices()
 		records := []Record{CreateTopic{Topic: Topic{Config: c}}}
 		entry := EncodeRecords(records)
 		recordType := entry[2] // after the version and the count

@@ -11,12 +11,12 @@ import (
 func TestTopicConfigZeroFieldsGetDefaults(t *testing.T) {
 	whole := TopicConfig{
 		Name: "rides", Partitions: 1, Replicas: 1, MinISR: 1, Retention: 7 * 24 * time.Hour, RetentionBytes: -1,
-		SegmentBytes: 64 << 20, MaxBatchBytes: 1 << 20,
+		SegmentBytes: 64 << 20, MaxBatchBytes: 1 << 20, Defaults: TopicDefaults{Retention: 7 * 24 * time.Hour, RetentionBytes: -1},
 	}
 	with := func(edit func(*TopicConfig)) TopicConfig {
 		c := whole
 		edit(&c)
-		return c
+		return c.WithoutChoices()
 	}
 	tests := []struct {
 		name     string

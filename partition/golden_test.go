@@ -46,9 +46,12 @@ func (f *structFieldFiller) fill(v reflect.Value) {
 			if !f.complete && slices.Contains([]string{"SegmentAge", "KafkaConfigs", "ExpectKafkaConfigs"}, declared.Name) {
 				break // this field and those after it have their own record types
 			}
-			if declared.Name != "KeyHistory" { // so has this one
+			if declared.Name != "KeyHistory" && declared.Name != "Defaults" { // so have these
 				f.fill(field)
 			}
+		}
+		if c, ok := reflect.TypeAssert[*TopicConfig](v.Addr()); ok {
+			*c = c.WithoutChoices()
 		}
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
@@ -127,7 +130,7 @@ func TestRecordEncodingMatchesGoldenFile(t *testing.T) {
 	pin(BeginOutage{}, XXHash64)
 	pin(EndOutages{}, XXHash64)
 	require.Equal(t, want, got)
-	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, typeRestoreTopicWithKeyHistory + 1}) // codec_keyhistory_test.go pins that type
+	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, typeWithChoices + 1}) // codec_choices_test.go pins that type
 	require.ErrorIs(t, err, Unsupported, "a record type has no golden sample")
 }
 
@@ -139,7 +142,7 @@ func TestSnapshotEncodingMatchesGoldenFile(t *testing.T) {
 		Config: TopicConfig{
 			Name: "rides", Partitions: 2, Replicas: 3, MinISR: 4, Retention: 5, RetentionBytes: 6, SegmentBytes: 7,
 			MaxBatchBytes: 8, Compact: true, Durability: Unsynced, KeyHash: XXHash64,
-		},
+		}.WithoutChoices(),
 		Partitions: []*State{{
 			Replicas: ids(13, 12, 11, 14, 15), Origin: ids(11, 12), Target: ids(13, 12), ISR: ids(11, 12), ELR: ids(13, 14), LastKnownELR: ids(15),
 			Leader: 12, Epoch: 21, PartitionEpoch: 22, LossyEpoch: 20,

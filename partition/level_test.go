@@ -25,10 +25,10 @@ func TestMetadataLevelOnlyIncreases(t *testing.T) {
 // The error for metadata of an unsupported level tells the operator to start a newer release.
 func TestDecodeRejectsNewerMetadataLevel(t *testing.T) {
 	entry := EncodeRecords([]Record{SetLevel{Level: NewestLevel + 1}})
-	require.Equal(t, "01"+"01"+"08"+"00000010", hex.EncodeToString(entry))
+	require.Equal(t, "01"+"01"+"08"+"00000011", hex.EncodeToString(entry))
 	_, err := DecodeRecords(entry)
 	require.ErrorIs(t, err, Unsupported)
-	require.ErrorContains(t, err, "has level 16, and this release reads up to level 15; start a newer release")
+	require.ErrorContains(t, err, "has level 17, and this release reads up to level 16; start a newer release")
 
 	table := NewTable()
 	table.Apply(1, []Record{SetLevel{Level: NewestLevel + 1}})

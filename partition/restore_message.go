@@ -59,6 +59,7 @@ func (m *RestoreTopicRequest) Encode(w *wire.Writer) {
 	w.String(m.Mark)
 	w.Bool(m.ValidateOnly)
 	w.Field(1, m.Config.encodeKeyHistoryIfSet)
+	w.Field(2, m.Config.encodeMarksIfChosen)
 }
 
 // DecodeRestoreTopicRequest is the inverse of Encode. The config is not validated.
@@ -66,11 +67,16 @@ func DecodeRestoreTopicRequest(b []byte) (m RestoreTopicRequest, err error) {
 	d := newDecoder(b)
 	m.Config, m.KafkaConfigs = d.readCompleteConfig()
 	m.FormerlyCompacted, m.Topic, m.Mark, m.ValidateOnly = d.Bool(), d.ID(), d.String(MaxRestoreMark), d.Bool()
+	var marks optionalMarks
 	err = d.readOptionalFields(func(field int, r *wire.Reader) {
-		if field == 1 {
+		switch field {
+		case 1:
 			m.Config.KeyHistory = r.Bool()
+		case 2:
+			marks = decodeMarks(r)
 		}
 	})
+	m.Config = marks.applyTo(m.Config)
 	return m, err
 }
 

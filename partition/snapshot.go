@@ -44,6 +44,7 @@ import (
 //	    16 ACLs     changed at int64, policy (partition/acl/codec.go); follows the outages, and is
 //	                omitted if the cluster has never had a policy
 //	    17 topic    as type 11; replaces types 2, 5, 6 and 11 if the topic has KeyHistory
+//	    18 choices  marks; follows its topic, under the condition of entry record 29
 //
 // As with entries, a released record type is supported forever, and changing its fields requires a
 // new type. Tables built from the same entries produce identical bytes.
@@ -67,6 +68,7 @@ const (
 	snapshotTypeOutage
 	snapshotTypeACLs
 	snapshotTypeTopicWithKeyHistory
+	snapshotTypeChoices
 )
 
 // Snapshot serializes the table. [DecodeSnapshot] is its inverse.
@@ -81,8 +83,14 @@ func (t *Table) Snapshot() []byte {
 	restores := min(len(t.restored), 1)
 	placements := min(len(t.placements)+len(t.voterPlacement.Home), 1)
 	policies := int(min(t.acls.changedAt, 1))
+	choices := 0
+	for _, topic := range t.topics {
+		if topic.Config.hasChoices() {
+			choices++
+		}
+	}
 	w.Count(levels + upgrades + resizes + placements + restores + recoveries + len(t.brokers) + len(t.topicIDsSortedByName) + len(t.creationOffsets) +
-		len(t.pinnedLeaders) + len(t.deletionBacklogs) + len(t.outages) + policies)
+		len(t.pinnedLeaders) + len(t.deletionBacklogs) + len(t.outages) + policies + choices)
 	if levels > 0 {
 		w.Uint8(snapshotTypeMetadataLevel)
 		w.Int32(t.metadataLevel)
@@ -96,7 +104,12 @@ func (t *Table) Snapshot() []byte {
 		b.Encode(&w)
 	}
 	for _, id := range t.topicIDsSortedByName {
-		t.topics[id].encodeSnapshotRecord(&w)
+		topic := t.topics[id]
+		topic.encodeSnapshotRecord(&w)
+		if topic.Config.hasChoices() {
+			w.Uint8(snapshotTypeChoices)
+			topic.Config.encodeMarks(&w)
+		}
 	}
 	t.encodeCreationOffsets(&w)
 	t.encodePinnedLeaders(&w)
@@ -162,6 +175,10 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 	outages := make(map[ID]outage)
 	var lifecycleSince log.Offset
 	var acls aclState
+	addTopic := func(t Topic) {
+		t.Config = t.Config.WithoutChoices()
+		im.Topics = append(im.Topics, t)
+	}
 	for range d.Count(maxListLength, 1) {
 		kind := d.Uint8()
 		if d.failed() {
@@ -172,15 +189,17 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 			im.Brokers = append(im.Brokers, decodeBroker(&d.Reader))
 		case snapshotTypeTopic, snapshotTypeTopicWithKeyHash:
 			d.readKeyHash(kind == snapshotTypeTopicWithKeyHash)
-			im.Topics = append(im.Topics, d.readTopic())
+			addTopic(d.readTopic())
 		case snapshotTypeTopicExtended:
 			topic := d.readTopic()
 			d.readExtensionFields(&topic.Config)
-			im.Topics = append(im.Topics, topic)
+			addTopic(topic)
 		case snapshotTypeTopicComplete:
-			im.Topics = append(im.Topics, d.readCompleteTopic())
+			addTopic(d.readCompleteTopic())
 		case snapshotTypeTopicWithKeyHistory:
-			im.Topics = append(im.Topics, d.readTopicWithKeyHistory())
+			addTopic(d.readTopicWithKeyHistory())
+		case snapshotTypeChoices:
+			d.readSnapshotMarks(im.Topics)
 		case snapshotTypeLevelUpgradeOffset:
 			if lifecycleSince = d.readOffset(); lifecycleSince <= 0 {
 				d.failMalformedf("level reached at offset %d", lifecycleSince)

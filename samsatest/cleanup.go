@@ -16,7 +16,7 @@ import (
 // RunCleanup applies a topic's retention and compaction now, as if the time after had passed, and
 // includes the active segments. With an after of 0, a compacted topic keeps the latest record or
 // tombstone of each key. With a week, a topic with the default Retention loses all records that no
-// handler still needs.
+// handler still needs. The same holds for tombstones, after a day.
 //
 // Retention goes record by record, by Record.Time and by the size of keys, values and headers. A
 // broker is less exact: it deletes whole segments, and also counts from the records' arrival.

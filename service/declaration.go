@@ -163,8 +163,7 @@ func (a *App) createOrReconcile(ctx context.Context, d declaration) error {
 			if err := d.checkKeepable(stored.Config); err != nil {
 				return err
 			}
-			a.reconcile(ctx, stored, declared)
-			return a.ensureKeyHistory(ctx, declared)
+			return a.reconcile(ctx, declared)
 		}
 		wanted, err := a.inheritFromInputs(ctx, declared)
 		if err != nil {
@@ -177,6 +176,9 @@ func (a *App) createOrReconcile(ctx context.Context, d declaration) error {
 		settings.Partitions = cmp.Or(settings.Partitions, defaultPartitions)
 		err = host.Await(ctx, func(ctx context.Context) error { return a.client.CreateTopic(ctx, settings) },
 			func(reason string) { a.logger.Warn("topic not created yet", "topic", declared.Name, "problem", reason) })
+		if err == nil && router.TopicAdmin().CheckChoicesStorable(ctx, declared, declared) != nil {
+			a.retryPostponed(ctx, declared)
+		}
 		if !errors.Is(err, samsa.ErrTopicExists) {
 			return err
 		}
@@ -185,39 +187,6 @@ func (a *App) createOrReconcile(ctx context.Context, d declaration) error {
 		}
 		_ = router.Pause(ctx, nil) // another version of the service was first; Sync reports the end of ctx
 	}
-}
-
-// alterTimeout limits how long the inspection of a topic, and then its changes, can delay its first use.
-const alterTimeout = 10 * time.Second
-
-// reconcile applies the safe changes, each by itself, so that a refusal of one does not block the others.
-func (a *App) reconcile(ctx context.Context, stored partition.Topic, declared samsa.TopicConfig) {
-	stored, changes := a.planForTopic(ctx, stored, declared)
-	ctx, cancel := context.WithTimeout(ctx, alterTimeout)
-	defer cancel()
-	for _, c := range changes {
-		difference := unexported.Router(a.client).View.Mismatch(stored, c.Settings)
-		if difference == nil {
-			continue // a resize has replaced the declared value
-		}
-		if c.Refusal == "" {
-			err := a.applyChange(ctx, c)
-			if err == nil {
-				a.logger.Info("topic setting changed", "topic", declared.Name, "setting", c.Field, "value", c.Value)
-				continue
-			}
-			c.Refusal = err.Error()
-		}
-		a.logger.Warn("topic keeps its stored setting", "topic", declared.Name, "difference", difference, "reason", c.Refusal,
-			"remedy", "change the declaration or the topic")
-	}
-}
-
-func (a *App) applyChange(ctx context.Context, c topics.Change) error {
-	if c.Settings.Partitions != 0 {
-		return unexported.Router(a.client).TopicAdmin().Grow(ctx, c.Settings.Name, c.Settings.Partitions)
-	}
-	return a.client.AlterTopic(ctx, c.Settings)
 }
 
 // firstUseTimeout is the producer's default DeliveryTimeout.

@@ -77,7 +77,7 @@ func TestGroupAdoptsTheTopicsThatTheirReaderHasCreated(t *testing.T) {
 	})
 }
 
-func TestHealthReportsACompactThatWasNotApplied(t *testing.T) {
+func TestHealthReportsATopicThatHasLostItsDeclaredCompact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, ctx := newGrantFixture(t), t.Context()
 		reported := func(client *samsa.Client) (names []string) {
@@ -88,23 +88,30 @@ func TestHealthReportsACompactThatWasNotApplied(t *testing.T) {
 			}
 			return names
 		}
-		require.NoError(t, inbox.Send(ctx, f.App, "a"))
-		require.NoError(t, outbox.Create(ctx, f.App))
+		declaring := openFixture(t, Config{Client: f.Client()})
+		require.NoError(t, inbox.With(samsa.TopicConfig{Compact: true}).Create(ctx, declaring.App))
 		require.Empty(t, reported(f.Client()))
 
-		compact := samsa.TopicConfig{Compact: true}
-		late := openFixture(t, Config{Client: f.Client()})
-		require.NoError(t, inbox.With(compact).Send(ctx, late.App, "b"))
+		require.NoError(t, f.Client().DeleteTopic(ctx, "inbox"))
+		require.NoError(t, f.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "inbox"}))
 		require.Equal(t, []string{"inbox"}, reported(f.Client()))
-		require.NoError(t, late.Close())
+		require.NoError(t, declaring.Close())
 		require.Empty(t, reported(f.Client()))
+	})
+}
+
+func TestCreateFailsIfItMayNotApplyCompact(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, ctx := newGrantFixture(t), t.Context()
+		require.NoError(t, outbox.Create(ctx, f.App))
+		compacted := outbox.With(samsa.TopicConfig{Compact: true})
 
 		denied := f.openAs("shop", samsa.Grant{May: samsa.MaySend, Name: "outbox"})
-		require.NoError(t, outbox.With(compact).Create(ctx, denied.App))
-		require.Equal(t, []string{"outbox"}, reported(denied.Client()))
-		require.Contains(t, denied.logged(), "AlterConfigs")
-		denied.log.Reset() // the fixture expects no denial
+		err := compacted.Create(ctx, denied.App)
+		require.ErrorIs(t, err, samsa.ErrDenied)
+		require.ErrorContains(t, err, "`samsa topic alter outbox -compact`")
+
 		require.NoError(t, f.Client().AlterTopic(ctx, samsa.TopicConfig{Name: "outbox", Compact: true}))
-		require.Empty(t, reported(denied.Client()))
+		require.NoError(t, compacted.Create(ctx, denied.App))
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/samsalog/samsa/internal/unexported"
 )
 
-// ensureKeyHistory turns on the declared KeyHistory of an existing topic. Unlike the other settings, it
-// fails if that is not possible, because the program's calls depend on it. It must follow [App.reconcile],
+// ensureKeyHistory turns on the declared KeyHistory of an existing topic. It fails if that is not
+// possible, because the program's calls depend on it. It must follow [App.applySafeChanges],
 // because the topic can get no more partitions afterwards.
 func (a *App) ensureKeyHistory(ctx context.Context, declared samsa.TopicConfig) error {
 	router := unexported.Router(a.client)
@@ -27,7 +27,8 @@ func (a *App) ensureKeyHistory(ctx context.Context, declared samsa.TopicConfig) 
 		return fmt.Errorf("%w: it has %d partitions, and could get no more with KeyHistory; add the others, or declare that number",
 			samsa.ErrInvalidTopic, have)
 	}
-	// A limit that equals the default would be lifted, unless the change names it.
+	// A declared limit that is stored as the default would be lifted, unless the change names it.
+	change.Defaults = stored.Config.Defaults
 	if declared.Retention == stored.Config.Retention {
 		change.Retention = declared.Retention
 	}

@@ -5,37 +5,45 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/samsatest"
-	"github.com/stretchr/testify/require"
 )
 
-func TestLateCompactLiftsOnlyADefaultRetention(t *testing.T) {
-	type config = samsa.TopicConfig
-	const week = 7 * 24 * time.Hour
-	for name, tt := range map[string]struct {
-		stored, declared config
-		used             bool
-		retention        time.Duration
-	}{
-		"late":               {config{}, config{Compact: true}, true, -1},
-		"in time":            {config{}, config{Compact: true}, false, week},
-		"chosen retention":   {config{Retention: time.Hour}, config{Compact: true}, true, time.Hour},
-		"compact and delete": {config{}, config{Compact: true, CompactAndDelete: true}, true, week},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				client := samsatest.Setup(t).Client()
-				prices := JSON("prices", func(s string) string { return s })
-				before := openFixture(t, Config{Client: client})
-				before.storedSettings(prices.With(tt.stored))
-				if tt.used {
-					require.NoError(t, prices.With(tt.stored).Send(t.Context(), before.App, "tea"))
-				}
-				got := openFixture(t, Config{Client: client}).storedSettings(prices.With(tt.declared))
-				require.Equal(t, tt.retention, got.Retention)
-				require.Equal(t, !tt.used, got.Compact)
-			})
-		})
-	}
+func TestAppDoesNotStartWithoutItsDeclaredCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := samsatest.Setup(t).Client()
+		compacted := samsa.TopicConfig{Compact: true}
+		before := openFixture(t, Config{Client: client})
+		require.NoError(t, outbox.Create(t.Context(), before.App))
+		require.NoError(t, inbox.Send(t.Context(), before.App, "tea"))
+
+		f := openFixture(t, Config{Client: client})
+		require.True(t, f.storedSettings(outbox.With(compacted)).Compact, "it has had no record")
+		Handle(f.App, "mail", inbox.With(compacted), ignoreValue)
+		err := f.Run(t.Context())
+		require.ErrorIs(t, err, samsa.ErrInvalidTopic)
+		require.ErrorContains(t, err, "`samsa topic alter inbox -compact`")
+		require.True(t, before.storedSettings(inbox).HasDefaultRetention())
+	})
+}
+
+func TestAppPostponesARetentionWhileALeaderIsMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const month = 30 * 24 * time.Hour
+		c := samsatest.Start(t, 3)
+		require.NoError(t, c.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "inbox", Partitions: 3, Replicas: 1}))
+		require.NoError(t, c.Kill(3))
+		time.Sleep(time.Minute)
+		f := openFixture(t, Config{Client: c.Broker(1).Client()})
+		longer := inbox.With(samsa.TopicConfig{Retention: month})
+		require.True(t, f.storedSettings(longer).HasDefaultRetention())
+		require.Regexp(t, "WARN.*topic setting postponed.*cannot tell", f.logged())
+
+		time.Sleep(firstChangeRetry + alterTimeout)
+		require.NoError(t, c.Restart(t.Context(), 3))
+		time.Sleep(2 * firstChangeRetry)
+		require.Equal(t, month, f.storedSettings(longer).Retention)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
@@ -14,9 +15,9 @@ import (
 // isSafeWhileUnused reports whether a refused change may be applied to a topic that has never had a record, which a
 // reader may have created without knowing the sender's settings. A limit is lowered only from its default, so that
 // of two declared values the higher one wins in any order.
-func isSafeWhileUnused(c topics.Change, stored samsa.TopicConfig, role topics.Role) bool {
+func isSafeWhileUnused(c topics.Change, stored samsa.TopicConfig, role topics.Role, isKafka bool) bool {
 	if role != topics.Application { // the settings are those of its owner
-		return role == topics.Cron && c.Field != "Partitions" && isSafeWhileUnused(c, stored, topics.Application)
+		return role == topics.Cron && c.Field != "Partitions" && isSafeWhileUnused(c, stored, topics.Application, isKafka)
 	}
 	if c.Field == "Partitions" {
 		return c.Settings.Partitions > stored.Partitions && !stored.KeyHistory
@@ -24,34 +25,34 @@ func isSafeWhileUnused(c topics.Change, stored samsa.TopicConfig, role topics.Ro
 	if stored.Retention == 0 { // a client of Kafka sees zeros if it may not read the settings
 		return false
 	}
-	defaults := samsa.TopicConfig{}.WithDefaults(1, false)
 	switch c.Field {
-	case "Compact", "LogAppendTime":
+	case "LogAppendTime":
 		return true
-	case "CompactAndDelete":
-		return !stored.Compact
 	case "Retention":
-		return stored.Retention == defaults.Retention
+		return stored.HasDefaultRetention()
 	case "RetentionBytes":
-		return stored.RetentionBytes == defaults.RetentionBytes || stored.RetentionBytes == samsa.TopicConfig{}.WithDefaults(1, true).RetentionBytes
-	case "TombstoneRetention":
-		return stored.Matches(samsa.TopicConfig{TombstoneRetention: partition.DefaultTombstoneRetention})
+		return stored.Defaults.RetentionBytes != 0
+	case "TombstoneRetention": // Kafka reports its default as a value
+		return stored.TombstoneRetention == 0 || (isKafka && stored.TombstoneRetention == partition.DefaultTombstoneRetention)
 	case "MaxTimestampAge":
-		return stored.Matches(samsa.TopicConfig{MaxTimestampAge: -1})
+		return stored.MaxTimestampAge == 0
 	case "MaxTimestampAhead":
-		return stored.Matches(samsa.TopicConfig{MaxTimestampAhead: partition.MaxAhead})
+		return stored.MaxTimestampAhead == 0
 	}
 	return false
 }
 
 // planForTopic is [topics.PlanChanges] without the refusals that an unused topic does not need. It also returns the
-// topic that the changes refer to.
-func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared samsa.TopicConfig) (partition.Topic, []topics.Change) {
+// topic that the changes refer to, and the planner that repeats the decision for newer settings.
+func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared samsa.TopicConfig) (partition.Topic, []topics.Change, cluster.Planner) {
 	router := unexported.Router(a.client)
 	_, role := topics.Classify(stored.Config, func(name string) bool { _, exists := router.View.Topic(name); return exists })
-	needsUnused := func(c topics.Change) bool { return c.Refusal != "" && isSafeWhileUnused(c, stored.Config, role) }
-	if changes := topics.PlanChanges(stored.Config, declared); !slices.ContainsFunc(changes, needsUnused) {
-		return stored, topics.PlanChanges(stored.Config, topics.WithoutCompaction(stored.Config, declared))
+	needsUnused := func(c topics.Change, stored samsa.TopicConfig) bool {
+		return c.Refusal != "" && isSafeWhileUnused(c, stored, role, router.IsKafka())
+	}
+	changes := router.TopicAdmin().Plan(stored, declared, topics.PlanChanges)
+	if !slices.ContainsFunc(changes, func(c topics.Change) bool { return needsUnused(c, stored.Config) }) {
+		return stored, changes, topics.PlanChanges
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, alterTimeout)
@@ -72,21 +73,21 @@ func (a *App) planForTopic(ctx context.Context, stored partition.Topic, declared
 		}
 		stored = current
 	}
-	if err != nil || !unused {
-		declared = topics.WithoutCompaction(stored.Config, declared)
-	}
-	changes := topics.PlanChanges(stored.Config, declared)
-	for i := range changes {
-		switch c := &changes[i]; {
-		case !needsUnused(*c):
-		case err != nil:
-			c.Refusal = "the topic may have records: " + err.Error()
-		case !unused:
-		case c.Field == "Partitions" && claimErr != nil:
-			c.Refusal = claimErr.Error()
-		default:
-			c.Refusal = ""
+	plan := func(stored, declared samsa.TopicConfig) []topics.Change {
+		changes := topics.PlanChanges(stored, declared)
+		for i := range changes {
+			switch c := &changes[i]; {
+			case !needsUnused(*c, stored):
+			case err != nil:
+				c.Refusal = "the topic may have records: " + err.Error()
+			case !unused:
+			case c.Field == "Partitions" && claimErr != nil:
+				c.Refusal = claimErr.Error()
+			default:
+				c.Refusal = ""
+			}
 		}
+		return changes
 	}
-	return stored, changes
+	return stored, router.TopicAdmin().Plan(stored, declared, plan), plan
 }

@@ -60,14 +60,16 @@ func TestUnusedTopicTakesOnlySettingsThatReplaceADefault(t *testing.T) {
 		{cfg{Partitions: 6}, cfg{Partitions: 7}, true},
 		{cfg{Partitions: 6}, cfg{Partitions: 5}, false},
 		{cfg{Partitions: 6, KeyHistory: true}, cfg{Partitions: 7}, false},
-		{cfg{}, cfg{Compact: true}, true},
-		{cfg{}, cfg{CompactAndDelete: true}, true},
 		{cfg{Compact: true}, cfg{CompactAndDelete: true}, false},
 		{cfg{}, cfg{LogAppendTime: true}, true},
 		{cfg{}, cfg{Retention: hour}, true},
 		{cfg{Retention: -1}, cfg{Retention: hour}, false},
 		{cfg{}, cfg{RetentionBytes: 1}, true},
-		{cfg{RetentionBytes: 256 << 20}, cfg{RetentionBytes: 1}, true},
+		{cfg{}.WithDefaults(3, true), cfg{RetentionBytes: 1}, true},
+		{cfg{RetentionBytes: 256 << 20}, cfg{RetentionBytes: 1}, false},
+		{cfg{RetentionBytes: -1}, cfg{RetentionBytes: 1}, false},
+		{cfg{Retention: 7 * 24 * hour}, cfg{Retention: hour}, false},
+		{cfg{TombstoneRetention: 24 * hour}, cfg{TombstoneRetention: hour}, false},
 		{cfg{RetentionBytes: 2}, cfg{RetentionBytes: 1}, false},
 		{cfg{}, cfg{TombstoneRetention: hour}, true},
 		{cfg{TombstoneRetention: 2 * hour}, cfg{TombstoneRetention: hour}, false},
@@ -82,10 +84,10 @@ func TestUnusedTopicTakesOnlySettingsThatReplaceADefault(t *testing.T) {
 		changes := topics.PlanChanges(stored, c.declared)
 		require.Len(t, changes, 1, "%+v", c)
 		change, isCount := changes[0], c.declared.Partitions != 0
-		require.Equal(t, c.want, isSafeWhileUnused(change, stored, topics.Application), "%+v", c)
-		require.Equal(t, c.want && !isCount, isSafeWhileUnused(change, stored, topics.Cron), "%+v", c)
-		require.False(t, isSafeWhileUnused(change, stored, topics.Requeue), "%+v", c)
-		require.Equal(t, c.want && isCount, isSafeWhileUnused(change, cfg{Partitions: stored.Partitions, KeyHistory: stored.KeyHistory}, topics.Application), "hidden settings: %+v", c)
+		require.Equal(t, c.want, isSafeWhileUnused(change, stored, topics.Application, false), "%+v", c)
+		require.Equal(t, c.want && !isCount, isSafeWhileUnused(change, stored, topics.Cron, false), "%+v", c)
+		require.False(t, isSafeWhileUnused(change, stored, topics.Requeue, false), "%+v", c)
+		require.Equal(t, c.want && isCount, isSafeWhileUnused(change, cfg{Partitions: stored.Partitions, KeyHistory: stored.KeyHistory}, topics.Application, false), "hidden settings: %+v", c)
 	}
 }
 
@@ -166,9 +168,9 @@ func TestTopicKeepsItsSettingsAfterARecordOrAClaim(t *testing.T) {
 		_, err = c.Client().Topic("outbox").Partition(5).DeleteBefore(t.Context(), -1)
 		require.NoError(t, err)
 
-		f, settings := openFixture(t, Config{Client: c.Client()}), samsa.TopicConfig{Compact: true, Partitions: 12}
+		f, settings := openFixture(t, Config{Client: c.Client()}), samsa.TopicConfig{LogAppendTime: true, Partitions: 12}
 		claimed, used := f.storedSettings(inbox.With(settings)), f.storedSettings(outbox.With(settings))
-		require.Equal(t, []any{true, 6, false, 6}, []any{claimed.Compact, claimed.Partitions, used.Compact, used.Partitions})
+		require.Equal(t, []any{true, 6, false, 6}, []any{claimed.LogAppendTime, claimed.Partitions, used.LogAppendTime, used.Partitions})
 		require.Contains(t, f.logged(), `state \"totals\" has fixed`)
 
 		other := JSON[string]("other", nil)
@@ -197,8 +199,8 @@ func TestTopicWithAnOfflinePartitionIsNotTakenForUnused(t *testing.T) {
 		require.NoError(t, c.Kill(3))
 		time.Sleep(time.Minute)
 		f := openFixture(t, Config{Client: c.Broker(1).Client()})
-		stored := f.storedSettings(inbox.With(samsa.TopicConfig{Compact: true, Retention: -1}))
-		require.False(t, stored.Compact)
+		stored := f.storedSettings(inbox.With(samsa.TopicConfig{LogAppendTime: true, Retention: -1}))
+		require.False(t, stored.LogAppendTime)
 		require.EqualValues(t, -1, stored.Retention)
 		require.Contains(t, f.logged(), "the topic may have records")
 	})

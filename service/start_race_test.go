@@ -91,10 +91,9 @@ func TestTopicThatAwaitsItsRestoreIsNotUnused(t *testing.T) {
 		router := unexported.Router(f.Client())
 		_, err := router.Backups().RestoreTopic(ctx, partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "inbox"}, Mark: "restore"})
 		require.NoError(t, err)
-		require.NoError(t, inbox.With(samsa.TopicConfig{Compact: true}).Create(ctx, f.App))
+		require.ErrorIs(t, inbox.With(samsa.TopicConfig{Compact: true}).Create(ctx, f.App), samsa.ErrInvalidTopic)
 		stored, _ := router.View.Topic("inbox")
 		require.False(t, stored.Config.Compact)
-		require.Contains(t, f.logged(), "the change could lose records")
 	})
 }
 

@@ -56,6 +56,7 @@ func TestDeclarationsSurviveDeploysRollbacksAndOperators(t *testing.T) {
 		require.NoError(t, client.AlterTopic(t.Context(), want))
 		samsatest.SeedKeyed(t, c, inbox, "a")
 
+		want.Defaults.RetentionBytes = 0
 		want.Retention, want.MinCompactionLag = 2*time.Hour, time.Hour
 		stored, logged := deploy(samsa.TopicConfig{Retention: 2 * time.Hour, MinCompactionLag: time.Hour, Partitions: 12, MinISR: 5})
 		require.Equal(t, want, stored)

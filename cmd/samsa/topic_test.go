@@ -144,7 +144,7 @@ func TestEveryTopicSettingIsCreatedAndShown(t *testing.T) {
 		settings := reflect.ValueOf(want)
 		for i := 1; i < settings.NumField(); i++ {
 			name := settings.Type().Field(i).Name
-			if name == "KeyHistory" { // excludes Compact, so it has its own test
+			if name == "KeyHistory" || name == "Defaults" { // the first excludes Compact, and both have their own tests
 				continue
 			}
 			require.False(t, settings.Field(i).IsZero(), name)

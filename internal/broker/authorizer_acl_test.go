@@ -87,7 +87,7 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 		rule("DeleteBefore DeleteTopic", nil, onRides(acl.Delete)),
 		rule("DeleteTopic", &partition.DeleteTopicRequest{Name: "fares", Topic: rides.Topic}, onRides(acl.Delete)),
 		rule("CreateTopic", nil, allow(acl.Create, acl.Topic, "new")),
-		rule("AlterTopic ReplaceTopicConfig", nil, onRides(acl.AlterConfigs)),
+		rule("AlterTopic ReplaceTopicConfig CountHeld", nil, onRides(acl.AlterConfigs)),
 		rule("AddPartitions", nil, onRides(acl.Alter)),
 
 		rule("GroupHeartbeat ClassicGroup", nil, onGroup(acl.Read)),

@@ -17,7 +17,7 @@ func redirectCode(kind transport.Kind) partition.Code {
 	switch kind {
 	case protocol.Produce.Kind, protocol.ProduceIf.Kind, protocol.Read.Kind, protocol.ReadSession.Kind, protocol.PartitionInfo.Kind,
 		protocol.FindTime.Kind, protocol.FindMaxTime.Kind, protocol.LookUpKeys.Kind, protocol.ReadKeyHistory.Kind, protocol.FindCommittedEnd.Kind,
-		protocol.DeleteBefore.Kind, protocol.Load.Kind:
+		protocol.CountHeld.Kind, protocol.DeleteBefore.Kind, protocol.Load.Kind:
 		return partition.NotLeader
 	case protocol.GroupHeartbeat.Kind, protocol.ClassicGroup.Kind, protocol.Commit.Kind, protocol.FetchOffsets.Kind,
 		protocol.ShareGroup.Kind, protocol.ShareFetch.Kind,

@@ -171,6 +171,22 @@ func authorizeKeyHistory(_ context.Context, a *authorizer, req keyhistory.Reques
 	return allowOrReject(code, keyhistory.Response{Code: code})
 }
 
+// authorizeCountHeld requires the permission for the change that the request prepares.
+func authorizeCountHeld(_ context.Context, a *authorizer, req partition.CountHeldRequest) authorizationDecision[partition.CountHeldResponse] {
+	code, _ := a.checkPermissionByTopicID(opAlter, req.ID.Topic)
+	return allowOrReject(code, partition.CountHeldResponse{Code: code})
+}
+
+func filterCountHeld(a *authorizer, _ partition.CountHeldRequest, resp partition.CountHeldResponse, _ [][]byte) (partition.CountHeldResponse, [][]byte) {
+	if resp.Group == "" {
+		return resp, nil
+	}
+	if code, _ := a.checkPermission(opDescribe, "", resp.Group); code != partition.OK {
+		resp.Group = ""
+	}
+	return resp, nil
+}
+
 func authorizeDeleteBefore(_ context.Context, a *authorizer, req partition.DeleteBeforeRequest) authorizationDecision[partition.DeleteBeforeResponse] {
 	code, _ := a.checkPermissionByTopicID(opDelete, req.ID.Topic)
 	return allowOrReject(code, partition.DeleteBeforeResponse{Code: code})

@@ -198,6 +198,7 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"FindCommittedEnd", 90, &protocol.CommittedEndRequest{ID: rides}, on("rides", "", samsa.OpRead), &protocol.CommittedEndResponse{Code: denied}, 0},
 		{"FindTime", 41, &partition.FindTimeRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.FindTimeResponse{Code: denied}, 0},
 		{"FindMaxTime", 63, &partition.FindMaxTimeRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.FindTimeResponse{Code: denied}, 0},
+		{"CountHeld", 95, &partition.CountHeldRequest{ID: rides}, on("rides", "", samsa.OpAlter), &partition.CountHeldResponse{Code: denied}, 0},
 		{"DeleteBefore", 42, &partition.DeleteBeforeRequest{ID: rides}, on("rides", "", samsa.OpDelete), &partition.DeleteBeforeResponse{Code: denied}, 0},
 		{"DeleteTopic by name", 43, &partition.DeleteTopicRequest{Name: "rides"}, on("rides", "", samsa.OpDelete), changeDenied, 0},
 		{"DeleteTopic by ID ignores the name", 43, &partition.DeleteTopicRequest{Name: "fares", Topic: rides.Topic}, on("rides", "", samsa.OpDelete), changeDenied, 0},

@@ -36,6 +36,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.LookUpKeys, authorizeKeyLookup, node.HandleKeyLookup).withSecondCheck(),
 		newRoute(protocol.ReadKeyHistory, authorizeKeyHistory, node.HandleKeyHistory).withSecondCheck(),
 		newRoute(protocol.FindCommittedEnd, authorizeCommittedEnd, s.handleCommittedEnd).withSecondCheck(),
+		newRoute(protocol.CountHeld, authorizeCountHeld, node.HandleCountHeld).withResponseFilter(filterCountHeld).withSecondCheck(),
 		newRoute(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
 		newRouteWithData(protocol.Repair, authorizeRepair, s.handleRepair),
 

@@ -13,22 +13,25 @@ import (
 // optionalRaiseTimeout limits how long a change that keeps no records can delay [TopicAdmin.Ensure].
 const optionalRaiseTimeout = 10 * time.Second
 
-// Ensure is like [TopicAdmin.CreateIfAbsent], but applies [topics.PlanRaises] to an existing topic.
-// It fails if it cannot make a change that keeps records, and only logs any other failure.
+// Ensure is like [TopicAdmin.CreateIfAbsent], but applies [TopicAdmin.EnsureCompacted] and [topics.PlanRaises]
+// to an existing topic. It fails if it cannot make a change that keeps records, unless that is only postponed.
+// It logs any other failure.
 func (ta TopicAdmin) Ensure(ctx context.Context, cfg partition.TopicConfig) error {
 	existed, err := ta.createIfAbsent(ctx, cfg)
 	if err != nil || !existed {
 		return err
 	}
-	t, visible := ta.router.visibleTopic(cfg.Name)
-	if !visible {
+	if _, visible := ta.router.visibleTopic(cfg.Name); !visible {
 		return ta.checkHiddenLimits(ctx, cfg)
 	}
-	for _, c := range topics.PlanRaises(t.Config, cfg) {
-		if ta.router.View.Mismatch(t, c.Settings) == nil {
-			continue // a resize has replaced the value
-		}
-		if err := ta.raiseLimit(ctx, c, c.KeepsRecords(t.Config)); err != nil {
+	if changed, err := ta.EnsureCompacted(ctx, cfg); err != nil {
+		return WrapError("ensure topic", err)
+	} else if changed {
+		ta.router.Logger.Info("topic setting changed", "topic", cfg.Name, "setting", "Compact", "value", true)
+	}
+	t, _ := ta.router.visibleTopic(cfg.Name)
+	for _, c := range ta.Plan(t, cfg, topics.PlanRaises) {
+		if err := ta.raiseLimit(ctx, t, c); err != nil {
 			return err
 		}
 	}
@@ -36,17 +39,26 @@ func (ta TopicAdmin) Ensure(ctx context.Context, cfg partition.TopicConfig) erro
 	return nil
 }
 
-// raiseLimit applies a change. Unless it is required, only the end of ctx is an error.
-func (ta TopicAdmin) raiseLimit(ctx context.Context, c topics.Change, required bool) error {
-	limited := ctx
+// raiseLimit applies a change. Unless it keeps records, only the end of ctx is an error.
+func (ta TopicAdmin) raiseLimit(ctx context.Context, t partition.Topic, c topics.Change) error {
+	limited, required := ctx, c.KeepsRecords(t.Config)
 	if !required {
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeout(ctx, optionalRaiseTimeout)
 		defer cancel()
 	}
-	switch err := ta.Alter(limited, c.Settings); {
-	case err == nil:
+	changed, err := ta.Apply(limited, t, c.Settings, topics.PlanRaises)
+	if changed {
 		ta.router.Logger.Info("topic setting changed", "topic", c.Settings.Name, "setting", c.Field, "value", c.Value)
+	}
+	_, postponed := errors.AsType[*PostponedError](err)
+	switch {
+	case err == nil:
+	case postponed && ctx.Err() != nil:
+		return notRaisedError(c, context.Cause(ctx))
+	case postponed:
+		ta.router.Logger.Warn("topic setting postponed", "topic", c.Settings.Name, "setting", c.Field, "value", c.Value, "reason", err,
+			"remedy", "call EnsureTopic again later, or use `samsa topic alter`")
 	case required || ctx.Err() != nil:
 		return notRaisedError(c, err)
 	default:
@@ -71,6 +83,9 @@ func (ta TopicAdmin) checkHiddenLimits(ctx context.Context, cfg partition.TopicC
 		policy := partition.TopicConfig{Name: cfg.Name, Compact: true, CompactAndDelete: cfg.CompactAndDelete}
 		if ta.CreateTopic(ctx, policy) == nil {
 			assumed.Compact, assumed.CompactAndDelete = true, cfg.CompactAndDelete
+		} else {
+			ta.router.Logger.Warn("topic may lack its compaction; the client may not read its settings", "topic", cfg.Name,
+				"remedy", "check it with `samsa topic show`")
 		}
 	}
 	for _, c := range topics.PlanRaises(assumed, cfg) {

@@ -20,7 +20,10 @@ func (ta TopicAdmin) ReplaceConfig(ctx context.Context, topic partition.Topic, e
 			topic = latest
 		}
 		var next partition.Topic
-		if next, editErr = edit(topic); editErr != nil {
+		if next, editErr = edit(topic); editErr == nil {
+			editErr = ta.CheckChoicesStorable(ctx, next.Config, next.Config)
+		}
+		if editErr != nil {
 			next = topic // the controller then only confirms that the topic is current
 		}
 		return partition.ReplaceTopicConfigRequest{Seen: seen, Change: partition.ChangeTopic{

@@ -47,7 +47,7 @@ func (ta TopicAdmin) FollowSources(cfg partition.TopicConfig, sources []partitio
 	_, exists := ta.router.View.Topic(cfg.Name)
 	differs := func(s partition.TopicConfig) bool { return s.KeyHash != sources[0].KeyHash }
 	if !exists && len(sources) > 0 && !slices.ContainsFunc(sources, differs) {
-		cfg.KeyHash = sources[0].KeyHash
+		cfg = cfg.WithKeyHashOf(sources[0])
 	}
 	return cfg
 }

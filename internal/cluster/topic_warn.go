@@ -22,6 +22,10 @@ func (ta TopicAdmin) warnSuspiciousSettings(requested partition.TopicConfig) {
 		toDelete  = "set CompactAndDelete to apply retention to a compacted topic"
 		toCompact = "set Compact"
 	)
+	if ended := actual.EndedHolds(requested); ended != (partition.Limits{}) && ta.holdsRecords(topic) {
+		ta.router.Logger.Warn("topic has the default limit, which waits for handlers, and not the chosen one", "topic", actual.Name,
+			"remedy", "set it with `samsa topic alter`, after `samsa upgrade finalize` if an upgrade is pending")
+	}
 	deletes := !actual.Compact || actual.CompactAndDelete
 	for _, s := range []struct {
 		name    string

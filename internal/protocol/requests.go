@@ -67,6 +67,8 @@ var (
 	ReadKeyHistory = declareMethod(94, "ReadKeyHistory", keyhistory.DecodeRequest, keyhistory.DecodeResponse).markCarriesBatches()
 	// FindCommittedEnd returns how far a reader must read if it ignores the transactions without a verdict.
 	FindCommittedEnd = declareMethod(90, "FindCommittedEnd", decodeCommittedEndRequest, decodeCommittedEndResponse)
+	// CountHeld returns how many unhandled records some limits would delete, whichever groups the client may describe.
+	CountHeld = declareMethod(95, "CountHeld", partition.DecodeCountHeldRequest, partition.DecodeCountHeldResponse)
 	// DeleteBefore deletes the records below an offset.
 	DeleteBefore = declareMethod(42, "DeleteBefore", partition.DecodeDeleteBeforeRequest, partition.DecodeDeleteBeforeResponse)
 	// Repair lists the damaged ranges of a sole replica, or replaces one by the batches in the request's Frame.Data.

@@ -15,7 +15,7 @@ func samplePoll() Poll {
 }
 
 func sampleTopic(id byte, name string) partition.Topic {
-	cfg := partition.TopicConfig{Name: name, Partitions: 1, Replicas: 3, MinISR: 2, KeyHash: partition.XXHash64}
+	cfg := partition.TopicConfig{Name: name, Partitions: 1, Replicas: 3, MinISR: 2, KeyHash: partition.XXHash64}.WithoutChoices()
 	return partition.Topic{ID: partition.UUID{id}, Config: cfg, Partitions: newStates(1)}
 }
 

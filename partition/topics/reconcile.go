@@ -7,7 +7,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Change is one declared setting that differs from the stored one.
+// A Change is one declared setting that differs from the stored one, or that chooses the value of a default
+// which waits for handlers.
 type Change struct {
 	Field    string
 	Value    any
@@ -33,30 +34,17 @@ func PlanChanges(stored, declared partition.TopicConfig) []Change {
 	return planChanges(stored, declared, "")
 }
 
-// PlanRaises returns those safe changes of [PlanChanges] that raise a limit, after [WithoutCompaction].
+// PlanRaises returns those safe changes of [PlanChanges] that raise a limit, or make it a choice.
 func PlanRaises(stored, declared partition.TopicConfig) []Change {
-	changes := planChanges(stored, WithoutCompaction(stored, declared), refusalLowers)
+	changes := planChanges(stored, declared, refusalLowers)
 	return slices.DeleteFunc(changes, func(c Change) bool { return c.Refusal != "" })
-}
-
-// WithoutCompaction adapts declared to a topic on which compaction cannot be turned on. Compact alone
-// asks to keep the latest value of each key forever, so it then lifts the limits that have their default.
-func WithoutCompaction(stored, declared partition.TopicConfig) partition.TopicConfig {
-	if stored.Compact || !declared.Compact || declared.CompactAndDelete {
-		return declared
-	}
-	defaults := partition.TopicConfig{}.WithDefaults(1, true)
-	if stored.Retention == defaults.Retention {
-		declared.Retention = -1
-	}
-	if stored.RetentionBytes == defaults.RetentionBytes {
-		declared.RetentionBytes = -1
-	}
-	return declared
 }
 
 // KeepsRecords reports whether a change from [PlanRaises] keeps records that the topic would remove.
 func (c Change) KeepsRecords(stored partition.TopicConfig) bool {
+	if stored.Matches(c.Settings) { // it only turns a default into a choice
+		return false
+	}
 	deletes := !stored.Compact || stored.CompactAndDelete
 	switch c.Field {
 	case "Retention", "RetentionBytes":
@@ -69,7 +57,7 @@ func (c Change) KeepsRecords(stored partition.TopicConfig) bool {
 
 // planChanges gives the refusal ifSooner to a change that only makes the cleanup run sooner.
 func planChanges(stored, declared partition.TopicConfig, ifSooner string) []Change {
-	p := &planner{stored: stored, next: partition.TopicConfig{Name: stored.Name}}
+	p := &planner{stored: stored, defaults: declared.Defaults, next: partition.TopicConfig{Name: stored.Name}}
 	s, d, n := &stored, &declared, &p.next
 	plan(p, "KeyHash", &n.KeyHash, d.KeyHash, refusalReorders)
 	plan(p, "Replicas", &n.Replicas, d.Replicas, refusalMoves)
@@ -101,9 +89,10 @@ func planChanges(stored, declared partition.TopicConfig, ifSooner string) []Chan
 }
 
 type planner struct {
-	stored  partition.TopicConfig
-	next    partition.TopicConfig // has only the name, except within plan
-	changes []Change
+	stored   partition.TopicConfig
+	defaults partition.TopicDefaults // of the declared settings
+	next     partition.TopicConfig   // has only the name, except within plan
+	changes  []Change
 }
 
 // plan adds a change if the declared value differs from the stored one. target is the field in p.next.
@@ -111,7 +100,11 @@ func plan[T any](p *planner, field string, target *T, declared T, refusal string
 	if refusal == "" && p.stored.Retention == 0 { // a client of Kafka sees zeros if it may not read the settings
 		refusal = refusalUnknown
 	}
-	if *target = declared; !p.stored.Matches(p.next) {
+	*target = declared
+	if p.next.Retention != 0 || p.next.RetentionBytes != 0 {
+		p.next.Defaults = p.defaults
+	}
+	if !p.stored.Matches(p.next) || p.stored.EndedHolds(p.next) != (partition.Limits{}) {
 		p.changes = append(p.changes, Change{field, declared, p.next, refusal})
 	}
 	p.next = partition.TopicConfig{Name: p.stored.Name}

@@ -40,6 +40,9 @@ func TestPlanChangesCoversEverySetting(t *testing.T) {
 	}
 	named := partition.TopicConfig{Name: "t"}
 	for _, field := range reflect.VisibleFields(reflect.TypeOf(named))[1:] {
+		if field.Name == "Defaults" { // no setting
+			continue
+		}
 		require.NotEmpty(t, rows[field.Name], "PlanChanges needs a rule for %s", field.Name)
 		with := func(cfg partition.TopicConfig, value any) partition.TopicConfig {
 			reflect.ValueOf(&cfg).Elem().FieldByIndex(field.Index).Set(reflect.ValueOf(value).Convert(field.Type))
@@ -64,4 +67,24 @@ func TestPlanChangesCoversEverySetting(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPlanChangesTurnsADefaultThatWaitsIntoTheDeclaredChoice(t *testing.T) {
+	type config = partition.TopicConfig
+	const day = 24 * time.Hour
+	defaults := config{CompactAndDelete: true}.WithDefaults(1, false)
+	for field, declared := range map[string]config{"Retention": {Retention: 7 * day}, "TombstoneRetention": {TombstoneRetention: day}} {
+		changes := PlanRaises(defaults, declared)
+		require.Len(t, changes, 1, field)
+		require.Equal(t, field, changes[0].Field)
+		require.False(t, changes[0].KeepsRecords(defaults), field)
+		chosen, err := defaults.With(changes[0].Settings)
+		require.NoError(t, err)
+		require.Empty(t, PlanChanges(chosen, declared), field)
+		require.Empty(t, PlanChanges(chosen, defaults), "no automatic change takes a choice back")
+	}
+	require.Empty(t, PlanChanges(defaults, config{RetentionBytes: -1}), "this default waits for nothing")
+
+	changes := PlanRaises(config{Retention: day}.WithDefaults(1, false), config{}.WithDefaults(1, false))
+	require.True(t, changes[0].Settings.HasDefaultRetention(), "a declared default stays one")
 }

@@ -27,6 +27,7 @@ func TestDefaultKeyHashFollowsOnlyTheTopicsOfTheApplication(t *testing.T) {
 	}{
 		"application's":            {config{Name: "orders"}, partition.XXHash64},
 		"application's, murmur2":   {config{Name: "orders", KeyHash: partition.Murmur2}, partition.Murmur2},
+		"application's, chosen":    {config{Name: "orders", KeyHash: partition.XXHash64}, partition.Murmur2},
 		"named like dead letters":  {config{Name: "players.dead"}, partition.XXHash64},
 		"offsets":                  {config{Name: OffsetsTopic}, partition.Murmur2},
 		"dead letters":             {topics.DeadLetters.Settings("mail.dead"), partition.Murmur2},
@@ -46,7 +47,8 @@ func TestDefaultKeyHashFollowsOnlyTheTopicsOfTheApplication(t *testing.T) {
 
 func TestDefaultKeyHashReturnsToMurmur2WithoutTheLastXXHashTopic(t *testing.T) {
 	k := newClusterWithBrokers(t, 3)
-	require.Equal(t, partition.XXHash64, k.createdKeyHash(t, partition.TopicConfig{Name: "old", KeyHash: partition.XXHash64}))
+	old := partition.TopicConfig{Name: "old", KeyHash: partition.XXHash64}.WithoutChoices()
+	require.Equal(t, partition.XXHash64, k.createdKeyHash(t, old))
 	require.Equal(t, partition.OK, k.sendRequest(partition.DeleteTopicRequest{Name: "old"}).(partition.ChangeResponse).Code)
 	require.Equal(t, partition.Murmur2, k.createdKeyHash(t, partition.TopicConfig{Name: "new"}))
 }

@@ -28,6 +28,6 @@ func TestReplaceTopicConfigNeedsCurrentConfig(t *testing.T) {
 
 	k.sendRequest(partition.AlterTopicRequest{Topic: before.ID, Config: partition.TopicConfig{RetentionBytes: 5}})
 	after, _ := k.table.Topic("a")
-	require.Equal(t, partition.TopicConfig{Name: "a", RetentionBytes: 5, KeyHash: partition.XXHash64}.WithDefaults(3, false), after.Config)
+	require.Equal(t, partition.TopicConfig{Name: "a", RetentionBytes: 5, KeyHash: partition.XXHash64}.WithDefaults(3, false).WithoutChoices(), after.Config)
 	require.Equal(t, "a=b\n", after.KafkaConfigs, "AlterTopic keeps the Kafka configs")
 }

@@ -10,7 +10,7 @@ import (
 type clusterTotals struct {
 	partitions int
 	load       limits.Load
-	xxhash     map[string]bool // the names of the topics with XXHash64, except for the internal ones
+	xxhash     map[string]bool // the names of the topics with XXHash64 by default, except for the internal ones
 }
 
 func (s *clusterTotals) add(t partition.Topic) {
@@ -20,7 +20,7 @@ func (s *clusterTotals) add(t partition.Topic) {
 }
 
 func (s *clusterTotals) addKeyHash(c partition.TopicConfig) {
-	if c.KeyHash == partition.XXHash64 && !topics.IsInternal(c.Name) {
+	if c.Defaults.KeyHash == partition.XXHash64 && !topics.IsInternal(c.Name) {
 		s.xxhash[c.Name] = true
 	}
 }

@@ -39,9 +39,10 @@ func (r *Replica) compactNow(ctx context.Context, p retention.Policy, upTo log.O
 	if high := r.HighWatermark(); high < upTo {
 		return fmt.Errorf("the replica's high watermark is %d, below %d", high, upTo)
 	}
+	held := tombstoneHold{replica: r, round: newHoldRound(0)}
 	cfg := log.CompactConfig{
 		UpTo: min(upTo, r.StableOffset()), MinLag: max(p.MinCompactionLag-after, 0), TombstoneAge: p.TombstoneRetention,
-		MinDirty: math.SmallestNonzeroFloat64,
+		MinDirty: math.SmallestNonzeroFloat64, NeededFrom: held.neededFrom,
 	}
 	r.updateKeyIndexBeforeCompaction(ctx)
 	// The first pass starts the retention period of tombstones, and the second removes the expired ones.
@@ -58,5 +59,5 @@ func (r *Replica) compactNow(ctx context.Context, p retention.Policy, upTo log.O
 			more = done.Ran && done.More
 		}
 	}
-	return nil
+	return held.need.err
 }

@@ -17,7 +17,7 @@ const (
 )
 
 // A PositionsFunc returns the positions of the slowest groups. logEnd returns the present end of a
-// partition that this broker leads, and false for any other.
+// partition that this broker leads or compacts, and false for any other.
 type PositionsFunc func(ctx context.Context, logEnd func(partition.ID) (log.Offset, bool)) (group.Positions, error)
 
 // groupPositions caches how far the groups have read. One poll serves all partitions, and there is
@@ -34,8 +34,8 @@ type groupPoll struct {
 	group.Positions // invalid if err is set
 	err             error
 
-	// endsBefore has the log ends of the led partitions before the first request. A later record may
-	// be for a handler that the poll has missed.
+	// endsBefore has the log ends of the led and the compacted partitions before the first request. A later
+	// record may be for a handler that the poll has missed.
 	endsBefore map[partition.ID]log.Offset
 	finishedAt time.Time
 	took       time.Duration
@@ -62,15 +62,15 @@ func (n *Node) AttachGroups(slowest PositionsFunc) {
 func (n *Node) pollGroups(slowest PositionsFunc) *groupPoll {
 	began := time.Now()
 	p := &groupPoll{endsBefore: make(map[partition.ID]log.Offset)}
-	led := make(map[partition.ID]*Replica)
+	polled := make(map[partition.ID]*Replica)
 	for _, r := range n.allReplicas() {
-		if r.Role().Leads {
-			led[r.ID] = r
+		if topic, _ := n.TopicByID(r.ID.Topic); r.Role().Leads || topic.Config.Compact {
+			polled[r.ID] = r
 			p.endsBefore[r.ID] = r.Log.End()
 		}
 	}
 	p.Positions, p.err = slowest(n.ctx, func(id partition.ID) (log.Offset, bool) {
-		if r := led[id]; r != nil {
+		if r := polled[id]; r != nil {
 			return r.Log.End(), true
 		}
 		return 0, false

@@ -59,8 +59,9 @@ func (n *Node) StorageStatus(ctx context.Context) StorageStatus {
 	for _, r := range n.allReplicas() {
 		status := r.status()
 		if status.Leads {
-			status.HeldBy = held[r.ID].group
-			status.HeldBytes = held[r.ID].bytes
+			largest := r.largestHold(held[r.ID])
+			status.HeldBy = largest.group
+			status.HeldBytes = largest.bytes
 		}
 		if size, ok := logBytes[r.ID]; ok {
 			status.Bytes = size

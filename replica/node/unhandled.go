@@ -14,8 +14,9 @@ import (
 	"github.com/samsalog/samsa/replica/internal/local"
 )
 
-// The default retention, and eviction from a full in-memory broker, stop at the first record that a
-// handler still needs. Limits that a user has chosen do not, and neither do those of Samsa's own topics.
+// The default retention, the default removal of tombstones, and eviction from a full in-memory broker stop
+// at the first record that a handler still needs. Limits that a user has chosen do not, and neither do
+// those of Samsa's own topics.
 
 const (
 	// freshPollAge is the age up to which a poll that has found no obstacle permits a deletion.
@@ -72,7 +73,8 @@ func (h *holds) explain() string {
 	if largest == "" {
 		return ""
 	}
-	return fmt.Sprintf("%d bytes are kept until group %q has handled them; let it catch up, or delete it if it is obsolete", bytes[largest], largest)
+	return fmt.Sprintf("%d bytes are kept until group %q has handled them; let it catch up, "+
+		"run `samsa group delete-offsets` for a topic that it no longer reads, or delete it if it is obsolete", bytes[largest], largest)
 }
 
 // A holdRound limits the deletions of one round of cleanup, and collects the holds that it meets.
@@ -105,18 +107,36 @@ func (h *holdRound) boundsFor(r *Replica, topic partition.TopicConfig) (bounds l
 	return bounds
 }
 
-// firstUnhandled returns the first offset of a led partition that a handler may need, but at most upTo.
-// It blocks while the groups are polled.
+// firstUnhandled is [holdRound.firstNeed] for the retention of a led partition. It records the hold.
 func (h *holdRound) firstUnhandled(r *Replica, upTo log.Offset) log.Offset {
+	n := h.firstNeed(r, upTo)
+	if n.group != "" {
+		h.record(r, n.group, n.offset, n.upTo)
+	}
+	r.env.tickers.retention.RequestAt(n.recheckAt)
+	return n.offset
+}
+
+// A need is the start of the records of a partition that may not be deleted.
+type need struct {
+	offset    log.Offset
+	group     string     // the one that needs the record at offset; empty if none is known to
+	upTo      log.Offset // with group: the end of the records that the poll covers
+	recheckAt time.Time  // zero unless group or err is set
+	err       error      // of the poll; offset is then 0
+}
+
+// firstNeed returns the first record that a handler may need, but at most upTo. The replica must lead, or be
+// compacted. It blocks while the groups are polled.
+func (h *holdRound) firstNeed(r *Replica, upTo log.Offset) need {
 	p := h.poll(r, upTo)
 	if p.err != nil {
-		r.env.tickers.retention.RequestAt(time.Now().Add(groupPollInterval))
-		return 0
+		return need{recheckAt: time.Now().Add(groupPollInterval), err: p.err}
 	}
 	upTo = min(upTo, p.endsBefore[r.ID])
 	position, hasHandler := p.Unhandled[r.ID]
 	if !hasHandler {
-		return upTo
+		return need{offset: upTo}
 	}
 	// A commit need not pass markers and aborted records, or the offsets that compaction has removed.
 	first, err := r.NextVisible(position.Offset, upTo)
@@ -124,15 +144,13 @@ func (h *holdRound) firstUnhandled(r *Replica, upTo log.Offset) log.Offset {
 		first = position.Offset
 	}
 	if first >= upTo {
-		return upTo
+		return need{offset: upTo}
 	}
-	h.record(r, position.Group, first, upTo)
 	next := p.expiry(groupPollInterval) // the group may have moved since the poll
 	if p.isNewerThan(freshPollAge) {
 		next = time.Now().Add(idleHoldInterval)
 	}
-	r.env.tickers.retention.RequestAt(next)
-	return first
+	return need{offset: first, group: position.Group, upTo: upTo, recheckAt: next}
 }
 
 // poll returns positions that are recent enough to decide on the records below upTo.

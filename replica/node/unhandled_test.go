@@ -209,11 +209,12 @@ func TestHoldRoundBoundsOnlyTheDefaultLimitsOfApplicationTopics(t *testing.T) {
 		}
 		requireWaits(partition.TopicConfig{Name: "jobs"}, true, true)
 		requireWaits(partition.TopicConfig{Name: "jobs", Retention: time.Hour}, false, true)
-		requireWaits(partition.TopicConfig{Name: "jobs", RetentionBytes: 256<<20 + 1}, true, false)
+		requireWaits(partition.TopicConfig{Name: "jobs", Retention: 7 * 24 * time.Hour}, false, true)
+		requireWaits(partition.TopicConfig{Name: "jobs", RetentionBytes: 256 << 20}, true, false)
 		requireWaits(partition.TopicConfig{Name: topics.CronTopic("report")}, false, false)
 		synctest.Wait()
 		r.env.cfg.InMemory = false
-		requireWaits(partition.TopicConfig{Name: "jobs", RetentionBytes: 256 << 20}, true, false)
+		requireWaits(partition.TopicConfig{Name: "jobs"}, true, false)
 		r.env.cfg.InMemory = true
 	})
 }

@@ -21,7 +21,7 @@ func importedConfig(c partition.TopicConfig) partition.TopicConfig {
 		c.MaxBatchBytes = 0
 	}
 	c.RetentionBytes = max(c.RetentionBytes, -1)
-	return c.WithDefaults(c.Replicas, false)
+	return c.WithDefaults(c.Replicas, false).WithoutChoices()
 }
 
 // warnAboutOpenTransactions reports the records of Kafka that a cut lacks because they follow the first

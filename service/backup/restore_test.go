@@ -53,6 +53,24 @@ func TestRestoreKeepsKeyHistory(t *testing.T) {
 	})
 }
 
+func TestRestoreKeepsWhichSettingsWereChosen(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	run(t, func(f *fixture) {
+		f.create(samsa.TopicConfig{Name: "default"}, samsa.TopicConfig{Name: "altered"})
+		f.create(samsa.TopicConfig{Name: "chosen", Retention: week, KeyHash: samsa.XXHash64})
+		f.once()
+		require.NoError(f, f.client.AlterTopic(f.ctx, samsa.TopicConfig{Name: "altered", Retention: week}))
+		f.once()
+
+		g := f.newCluster(1)
+		g.restore(backup.RestoreConfig{})
+		require.True(f, g.config("default").HasDefaultRetention())
+		require.False(f, g.config("altered").HasDefaultRetention())
+		require.False(f, g.config("chosen").HasDefaultRetention())
+		require.Equal(f, f.config("chosen"), g.config("chosen"))
+	})
+}
+
 func TestRestoreKeepsOffsetsIDsConfigsAndPositions(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.create(

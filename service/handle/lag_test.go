@@ -86,10 +86,10 @@ func TestLagAgeExceedsARetentionThatWaitsForTheGroup(t *testing.T) {
 		group           samsa.GroupInfo
 		retention, want time.Duration
 	}{
-		"handlers":       {samsa.GroupInfo{Name: "mail"}, 7 * day, 30 * day},
-		"share group":    {samsa.GroupInfo{Name: "other", Assignor: share.AssignorName}, 7 * day, 30 * day},
-		"plain consumer": {samsa.GroupInfo{Name: "other"}, 7 * day, 7 * day},
-		"hard limit":     {samsa.GroupInfo{Name: "mail"}, 8 * day, 8 * day},
+		"handlers":       {samsa.GroupInfo{Name: "mail"}, 0, 30 * day},
+		"share group":    {samsa.GroupInfo{Name: "other", Assignor: share.AssignorName}, 0, 30 * day},
+		"plain consumer": {samsa.GroupInfo{Name: "other"}, 0, 7 * day},
+		"hard limit":     {samsa.GroupInfo{Name: "mail"}, 7 * day, 7 * day},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(f *fixture) {

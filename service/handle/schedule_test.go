@@ -155,7 +155,7 @@ func TestSendRefusesScheduleThatTopicCannotKeep(t *testing.T) {
 			{samsa.TopicConfig{Retention: -1}, 366 * day, ""},
 			{samsa.TopicConfig{Retention: -1}, 367 * day, "at most 366 days"},
 			{samsa.TopicConfig{RetentionBytes: 1 << 30}, time.Minute, "RetentionBytes"},
-			{samsa.TopicConfig{RetentionBytes: 256 << 20}, time.Minute, ""},
+			{samsa.TopicConfig{RetentionBytes: 256 << 20}, time.Minute, "RetentionBytes"},
 			{samsa.TopicConfig{Compact: true}, time.Minute, "not compacted"},
 			{samsa.TopicConfig{Compact: true}, -time.Minute, ""},
 		} {

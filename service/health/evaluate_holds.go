@@ -34,7 +34,17 @@ func (s *snapshot) evaluateHolds() {
 			Kind: HeldRecords, Group: name, Partitions: h.partitions,
 			Message: fmt.Sprintf("Group %s has not handled %s of records in %s, which would otherwise be deleted by now.",
 				formatGroup(name), formatBytes(h.bytes), formatPartitions(h.partitions)),
-			Remedy: fmt.Sprintf("Run its handlers until they have caught up. If the group is obsolete, `samsa group delete %s` frees the records.", shellWord(name)),
+			Remedy: fmt.Sprintf("Run its handlers until they have caught up. If it no longer reads the topic, `samsa group delete-offsets %[1]s %[2]s` "+
+				"frees the records. If the group is obsolete, `samsa group delete %[1]s` does.", shellWord(name), heldTopic(h.partitions)),
 		})
 	}
+}
+
+// heldTopic returns the topic of the sorted partitions as an argument of a command, or a placeholder if they
+// have several, of which the group may still read some.
+func heldTopic(partitions []samsa.TopicPartition) string {
+	if topic := partitions[0].Topic; topic == partitions[len(partitions)-1].Topic {
+		return shellWord(topic)
+	}
+	return "TOPIC"
 }

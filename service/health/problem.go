@@ -101,7 +101,7 @@ const (
 	PauseExpiring       Kind = "pause_expiring"       // a paused group will soon lose records to retention, or has
 	PauseIgnored        Kind = "pause_ignored"        // a paused group has members that cannot pause, as after a rollback
 	StalledGroup        Kind = "stalled_group"        // a group has old records to consume, and makes no progress
-	HeldRecords         Kind = "held_records"         // records outlast the default retention, or fill the memory, because a group has not handled them
+	HeldRecords         Kind = "held_records"         // records or tombstones outlast a default limit, or fill the memory, because a group has not handled them
 	StalledOutbox       Kind = "stalled_outbox"       // a SQL outbox in a database of this client has old unpublished rows
 	OverdueJobs         Kind = "overdue_jobs"         // jobs are due, and do not reach their topic
 	CronConflict        Kind = "cron_conflict"        // several services use the name of one recurring job

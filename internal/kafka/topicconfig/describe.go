@@ -19,7 +19,7 @@ type Entry struct {
 }
 
 // Describe returns all configs of a topic. A value that was set through Samsa's API counts as set on
-// the topic, unless it is the default.
+// the topic, unless it behaves like the default.
 //
 // Programs that copy topics, such as MirrorMaker, pass on the configs that are set and writable.
 // Kafka would reject the whole topic for a name or value of Samsa's own, so those are read-only.

@@ -42,22 +42,32 @@ func (cl Cluster) Create(base partition.TopicConfig, ops []Op) (partition.Topic,
 }
 
 // Alter returns t after the operations. If they change nothing, the result is t itself. Otherwise
-// the fields of configs that are not set are zero.
+// the fields of configs that are not set are zero, or marked as defaults.
 func (cl Cluster) Alter(t partition.Topic, ops []Op) (partition.Topic, error) {
-	return cl.alter(t, cl.overridesOf(t), ops)
+	return cl.alter(t, cl.overridesOf(t), ops, func(name string) bool {
+		return slices.ContainsFunc(ops, func(op Op) bool { return op.Name == name })
+	})
 }
 
 // Replace is like [Cluster.Alter], but first resets all configs other than those in keep.
 func (cl Cluster) Replace(t partition.Topic, ops []Op, keep ...string) (partition.Topic, error) {
 	set := cl.overridesOf(t)
 	maps.DeleteFunc(set, func(name, _ string) bool { return !slices.Contains(keep, name) })
-	return cl.alter(t, set, ops)
+	before := cl.overridesOf(t)
+	return cl.alter(t, set, ops, func(name string) bool { return set[name] != before[name] })
 }
 
-func (cl Cluster) alter(t partition.Topic, set overrides, ops []Op) (partition.Topic, error) {
+// alter performs the operations on set. After that, isStated reports whether the request decides if a config
+// is a choice or a default. A request that replaces all configs repeats the unchanged ones, and decides nothing about them.
+func (cl Cluster) alter(t partition.Topic, set overrides, ops []Op, isStated func(name string) bool) (partition.Topic, error) {
 	next, err := cl.apply(t, set, ops)
-	if err != nil || maps.Equal(set, cl.overridesOf(t)) {
+	if err != nil {
 		return t, err
+	}
+	next.Config = cl.keepUnstatedChoices(t.Config, next.Config, isStated)
+	sameHolds := cl.holdsOf(next.Config) == cl.holdsOf(t.Config)
+	if sameHolds && maps.Equal(set, cl.overridesOf(t)) {
+		return t, nil
 	}
 	return next, nil
 }
@@ -103,11 +113,12 @@ func (cl Cluster) derive(base partition.TopicConfig, set overrides) (partition.T
 func fixedFields(c partition.TopicConfig) partition.TopicConfig {
 	return partition.TopicConfig{
 		Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, Durability: c.Durability, KeyHash: c.KeyHash, KeyHistory: c.KeyHistory,
+		Defaults: partition.TopicDefaults{KeyHash: c.Defaults.KeyHash},
 	}
 }
 
 // Effective replaces every zero field of c by the value that it stands for, so that two
-// configurations with the same behavior are equal.
+// configurations with the same values are equal, apart from their marks.
 func (cl Cluster) Effective(c partition.TopicConfig) partition.TopicConfig {
 	c = c.WithDefaults(cl.Brokers, cl.InMemory)
 	defaultMaxLag := max(max(c.MinCompactionLag, 0)+partition.DefaultMaxCompactionLag, -1) // -1 after an overflow
@@ -134,9 +145,9 @@ func (cl Cluster) overridesOf(t partition.Topic) overrides {
 		c.KeyHistory = false
 		return cl.Effective(c)
 	}
-	c := implied()
+	c, chosen := implied(), cl.chosenDefaults(t.Config)
 	for _, d := range definitions {
-		if value := d.get(actual); value != d.get(c) {
+		if value := d.get(actual); value != d.get(c) || chosen[d.name] {
 			set[d.name] = value
 			c = implied()
 		}

@@ -56,10 +56,10 @@ func TestConfigsSetFieldsAndAreDescribedAsGiven(t *testing.T) {
 	for settings, want := range map[string]config{
 		"cleanup.policy=compact":                     {Compact: true},
 		"cleanup.policy=delete,compact":              {CompactAndDelete: true},
-		"cleanup.policy= retention.ms=5":             {Retention: -1},
+		"cleanup.policy= retention.ms=5":             {Retention: -1, RetentionBytes: -1},
 		"retention.ms=0 retention.bytes=0":           {Retention: time.Millisecond, RetentionBytes: 1},
 		"retention.ms=9223372036854775807":           {Retention: -1},
-		"retention.ms=604800000 retention.bytes=-7":  {},
+		"retention.ms=604800000 retention.bytes=-7":  {Retention: 7 * 24 * time.Hour, RetentionBytes: -1},
 		"segment.bytes=2147483647 segment.ms=5":      {SegmentBytes: 1 << 30, SegmentAge: 5 * time.Millisecond},
 		"min.compaction.lag.ms=172800000":            {MinCompactionLag: 48 * time.Hour},
 		"max.compaction.lag.ms=9223372036854775807":  {MaxCompactionLag: -1},
@@ -117,10 +117,12 @@ func TestDescriptionMatchesBehaviorAfterMixedChanges(t *testing.T) {
 	kafkaChanges := strings.Fields(`cleanup.policy cleanup.policy= cleanup.policy=compact cleanup.policy=compact,delete
 		retention.ms retention.ms=0 retention.ms=-1 retention.bytes retention.bytes=9 min.compaction.lag.ms min.compaction.lag.ms=7
 		max.compaction.lag.ms max.compaction.lag.ms=86400000 min.insync.replicas min.insync.replicas=9 max.message.bytes=300
-		message.timestamp.type message.timestamp.type=LogAppendTime flush.ms flush.ms=3`)
+		message.timestamp.type message.timestamp.type=LogAppendTime flush.ms flush.ms=3
+		retention.ms=604800000 retention.bytes=268435456 delete.retention.ms delete.retention.ms=86400000`)
 	nativeChanges := []partition.TopicConfig{
 		{Compact: true}, {CompactAndDelete: true}, {Retention: time.Hour}, {Retention: -1}, {RetentionBytes: 5}, {MinISR: 1},
 		{MinCompactionLag: time.Second}, {MinCompactionLag: -1}, {MaxCompactionLag: -1}, {MaxBatchBytes: 2 << 20}, {LogAppendTime: true},
+		{Retention: 7 * 24 * time.Hour}, {RetentionBytes: 256 << 20}, {TombstoneRetention: 24 * time.Hour},
 	}
 	for seed := range sample.Of(200) {
 		rng, cl := rand.New(rand.NewPCG(uint64(seed), 0)), Cluster{Brokers: 3, InMemory: seed%2 == 0}
@@ -137,7 +139,9 @@ func TestDescriptionMatchesBehaviorAfterMixedChanges(t *testing.T) {
 				require.Equal(t, want, cl.overridesOf(topic), "seed %d", seed)
 			}
 			require.NoError(t, err)
-			require.Equal(t, cl.Effective(topic.Config), cl.Effective(cl.mustCreate(t, cl.copied(topic)...).Config), "seed %d", seed)
+			copied := cl.mustCreate(t, cl.copied(topic)...).Config
+			require.Equal(t, cl.Effective(topic.Config).WithoutChoices(), cl.Effective(copied).WithoutChoices(), "seed %d", seed)
+			require.Equal(t, cl.holdsOf(topic.Config), cl.holdsOf(copied), "seed %d", seed)
 		}
 	}
 }

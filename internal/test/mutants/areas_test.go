@@ -88,6 +88,17 @@ var areas = []area{
 		tests: []string{"group -test.run=Unhandled", "replica/node -test.run=Hold", "internal/test/storage"},
 	},
 	{
+		name: "choices",
+		critical: []string{
+			"partition/config_choices.go", "internal/cluster/topic_reconcile.go", "internal/cluster/topic_held.go",
+			"replica/node/unhandled_count.go", "replica/node/unhandled_tombstones.go",
+		},
+		tests: []string{
+			"partition -test.run=Choice|Default|Limits|Holds", "replica/node -test.run=Held|Hold", "replica/control -test.run=Choice|Chosen",
+			"internal/test/storage -test.run=Tombstone|Automatic|Declared|Postponed", "internal/test/scenario -test.run=Chosen|Choice|Default|Raise",
+		},
+	},
+	{
 		name: "replay",
 		critical: []string{
 			"service/internal/backlog/replay*.go", "service/internal/backlog/plan.go",

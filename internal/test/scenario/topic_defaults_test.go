@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -22,7 +23,7 @@ func createWithRecord(ctx context.Context, t *testing.T, client *samsa.Client, c
 	sendKeyed(t, producer, cfg.Name, "key")
 }
 
-func TestNewTopicsGetMurmur2UntilOneHasXXHash(t *testing.T) {
+func TestNewTopicsGetMurmur2UntilOneHasXXHashByDefault(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		create := func(name string, hash samsa.KeyHash) samsa.KeyHash {
@@ -31,6 +32,8 @@ func TestNewTopicsGetMurmur2UntilOneHasXXHash(t *testing.T) {
 		}
 		require.Equal(t, samsa.Murmur2, create("first", 0))
 		require.Equal(t, samsa.XXHash64, create("explicit", samsa.XXHash64))
+		require.Equal(t, samsa.Murmur2, create("unrelated", 0))
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "of-an-earlier-release", KeyHash: samsa.XXHash64}.WithoutChoices()))
 		require.Equal(t, samsa.XXHash64, create("second", 0))
 		require.Equal(t, samsa.Murmur2, create("kafka", samsa.Murmur2))
 		require.Equal(t, samsa.Murmur2, create("first", 0))
@@ -40,10 +43,12 @@ func TestNewTopicsGetMurmur2UntilOneHasXXHash(t *testing.T) {
 		require.ErrorIs(t, client.AlterTopic(ctx, other), samsa.ErrInvalidTopic)
 		require.NoError(t, client.AlterTopic(ctx, mustInfo(ctx, t, client, "second").Config))
 
-		for source, want := range map[string]samsa.KeyHash{"first": samsa.Murmur2, "second": samsa.XXHash64} {
+		for _, source := range []string{"first", "second", "explicit"} {
 			cfg := topics.Wait.Settings(topics.WaitTopic("mail", source))
 			require.NoError(t, unexported.Router(client).TopicAdmin().EnsureSupporting(ctx, topics.Wait, cfg, source))
-			require.Equal(t, want, mustInfo(ctx, t, client, cfg.Name).Config.KeyHash, source)
+			want, got := mustInfo(ctx, t, client, source).Config, mustInfo(ctx, t, client, cfg.Name).Config
+			require.Equal(t, want.KeyHash, got.KeyHash, source)
+			require.Equal(t, want.Defaults.KeyHash, got.Defaults.KeyHash, source)
 		}
 	})
 }
@@ -59,9 +64,6 @@ func TestEnsureTopicRaisesLimitsAndLowersNone(t *testing.T) {
 			"lower":              {high, low, high},
 			"other-settings":     {config{}, config{Partitions: 2, LogAppendTime: true}, config{Partitions: 1}},
 			"impossible-min-isr": {config{Replicas: 1}, config{MinISR: 2, Retention: -1}, config{MinISR: 1, Retention: -1}},
-			"late-compact":       {config{RetentionBytes: 256 << 20}, config{Compact: true}, config{Retention: -1, RetentionBytes: -1}},
-			"chosen-retention":   {config{Retention: hour}, config{Compact: true}, config{Retention: hour}},
-			"compact-and-delete": {config{}, config{Compact: true, CompactAndDelete: true}, config{Retention: 7 * 24 * hour}},
 		} {
 			tt.stored.Name = name
 			tt.given.Name = name
@@ -69,7 +71,48 @@ func TestEnsureTopicRaisesLimitsAndLowersNone(t *testing.T) {
 			require.NoError(t, c.Client().EnsureTopic(ctx, tt.given), name)
 			got := mustInfo(ctx, t, c.Client(), name).Config
 			require.NoError(t, got.Mismatch(tt.want), name)
-			require.False(t, got.Compact || got.LogAppendTime, name)
+			require.False(t, got.LogAppendTime, name)
+		}
+	})
+}
+
+func TestEnsureTopicCompactsOnlyATopicThatHasHadNoRecord(t *testing.T) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		client := c.Client()
+		for flag, cfg := range map[string]samsa.TopicConfig{"-compact": {Compact: true}, "-compact-and-delete": {CompactAndDelete: true}} {
+			cfg.Name = "unused" + flag
+			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: cfg.Name}))
+			require.NoError(t, client.EnsureTopic(ctx, cfg))
+			got := mustInfo(ctx, t, client, cfg.Name).Config
+			require.True(t, got.Compact)
+			require.Equal(t, cfg.CompactAndDelete, got.CompactAndDelete)
+
+			cfg.Name = "used" + flag
+			createWithRecord(ctx, t, client, samsa.TopicConfig{Name: cfg.Name})
+			before := mustInfo(ctx, t, client, cfg.Name).Config
+			err := client.EnsureTopic(ctx, cfg)
+			require.ErrorIs(t, err, samsa.ErrInvalidTopic)
+			require.ErrorContains(t, err, "`samsa topic alter "+cfg.Name+" "+flag+"`")
+			require.Equal(t, before, mustInfo(ctx, t, client, cfg.Name).Config)
+		}
+	})
+}
+
+func TestConcurrentEnsureTopicCallsLeaveTheHigherLimit(t *testing.T) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		const latency, month = 100 * time.Millisecond, 30 * 24 * time.Hour
+		near, far := c.Broker(1).Client(), c.Client()
+		c.Delay(0, 1, latency)
+		for i := range 12 { // the second call overtakes another request of the first each time
+			name := fmt.Sprint("audit-", i)
+			require.NoError(t, near.CreateTopic(ctx, samsa.TopicConfig{Name: name}))
+			time.Sleep(time.Second)
+			slow := make(chan error, 1)
+			go func() { slow <- far.EnsureTopic(ctx, samsa.TopicConfig{Name: name, Retention: month}) }()
+			time.Sleep(time.Duration(i)*latency + latency/2)
+			require.NoError(t, near.EnsureTopic(ctx, samsa.TopicConfig{Name: name, Retention: 2 * month}))
+			require.NoError(t, <-slow)
+			require.Equal(t, 2*month, mustInfo(ctx, t, near, name).Config.Retention, name)
 		}
 	})
 }

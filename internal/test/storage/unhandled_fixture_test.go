@@ -103,6 +103,12 @@ func (f *unhandledFixture) stored(topic service.Topic[int]) (n int) {
 	return n
 }
 
+func (f *unhandledFixture) config(topic service.Topic[int]) samsa.TopicConfig {
+	info, err := f.client.Topic(topic.Codec.Name).Info(f.Context())
+	require.NoError(f, err)
+	return info.Config
+}
+
 // holds returns the problems of the kind HeldRecords.
 func (f *unhandledFixture) holds() []health.Problem {
 	report := health.Check(f.Context(), health.Config{Client: f.client})

@@ -82,9 +82,10 @@ func TestDeletingTheGroupFreesHeldRecords(t *testing.T) {
 
 func TestChosenLimitsDoNotWaitForHandlers(t *testing.T) {
 	for name, cfg := range map[string]samsa.TopicConfig{
-		"shorter Retention": {Retention: week - time.Millisecond},
-		"longer Retention":  {Retention: week + time.Millisecond},
-		"RetentionBytes":    {RetentionBytes: 1, SegmentBytes: 1 << 10},
+		"shorter Retention":   {Retention: week - time.Millisecond},
+		"the default's value": {Retention: week},
+		"longer Retention":    {Retention: week + time.Millisecond},
+		"RetentionBytes":      {RetentionBytes: 1, SegmentBytes: 1 << 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runUnhandled(t, 1, func(f *unhandledFixture) {
@@ -97,14 +98,21 @@ func TestChosenLimitsDoNotWaitForHandlers(t *testing.T) {
 	}
 }
 
-func TestFormerInputAndFormerNameHoldNothing(t *testing.T) {
+func TestFormerInputIsHeldUntilItsOffsetsAreDeletedAndFormerNameHoldsNothing(t *testing.T) {
 	runUnhandled(t, 1, func(f *unhandledFixture) {
-		stop := f.start(f.mail(invoices))
+		stop := f.start(f.mail(invoices.With(samsa.TopicConfig{Partitions: 1})))
 		f.send(invoices, 1)
 		time.Sleep(time.Minute)
 		stop()
 		f.runBriefly(f.mail(receipts))
 		f.send(invoices, 2)
+		time.Sleep(9 * day)
+		stop = f.start(f.mail(receipts))
+		require.Equal(f, 2, f.stored(invoices), "both are in one segment")
+		require.Contains(f, f.holds()[0].Remedy, "`samsa group delete-offsets mail invoices`")
+		deletion := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "invoices"}, Offset: -1}
+		require.NoError(f, f.client.Group("mail").Commit(f.Context(), deletion))
+		stop()
 		f.send(receipts, 3)
 		time.Sleep(9 * day)
 		require.Zero(f, f.stored(invoices))

@@ -115,7 +115,7 @@ func TestSendNamesTheGroupThatFillsTheDisk(t *testing.T) {
 		f.send(invoices, make([]int, 10)...)
 		time.Sleep(9 * day)
 		_, err := f.fill("invoices")
-		require.ErrorContains(f, err, `bytes are kept until group "mail" has handled them; let it catch up, or delete it`)
+		require.ErrorContains(f, err, `bytes are kept until group "mail" has handled them; let it catch up, run `+"`samsa group delete-offsets`")
 	})
 }
 

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"errors"
 	"math"
 	"time"
 
@@ -56,6 +57,27 @@ func (c *Replica) Retain(now time.Time, t partition.TopicConfig, bounds Bounds) 
 		}
 	}
 	_ = c.Trim(c.Log.Start()) // removes a segment that was still active when its records were deleted
+}
+
+// EndOfRecordsBeyond returns the offset below which the limits on age and size could delete records now, or
+// once the grace period after a long stop has passed. It runs off the owner goroutine.
+func (c *Replica) EndOfRecordsBeyond(now time.Time, limits partition.Limits) (log.Offset, error) {
+	if !c.retention.storageTimesLoaded.Load() {
+		return 0, errors.New("the replica has not loaded its storage times yet")
+	}
+	stable := c.StableOffset()
+	end, _, err := c.Log.Expired(now, log.Retention{Bytes: limits.RetentionBytes}, stable)
+	if limits.Retention <= 0 {
+		return end, err
+	}
+	latest := c.host.Timeline(now).Latest
+	if now.After(latest) { // the timeline has yet to verify the clock
+		latest = now
+	}
+	l := c.lockRetentionState()
+	defer l.unlock()
+	old := l.recordStorageTimes.EndOfRecordsOlderThan(latest, limits.Retention)
+	return max(end, min(old, stable)), err
 }
 
 // DeleteExpiredPreUpgradeSegments removes the segments that are kept only because of an upgrade, and that the earlier

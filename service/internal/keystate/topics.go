@@ -18,9 +18,12 @@ const MinForwardPartitions = 2
 // ErrNotCreated means that the handlers of a state have never run.
 var ErrNotCreated = fmt.Errorf("%w: its handlers create it when they first run", samsa.ErrUnknownTopic)
 
+// ErrOtherKey is the cause of a [samsa.DecodeError] for a record that would update the state of the wrong key.
+var ErrOtherKey = errors.New("the record has another key than its declaration")
+
 // topicConfig returns the settings with which a key has the same partition number in the state as in the input.
 func topicConfig(state string, input partition.Topic) samsa.TopicConfig {
-	return samsa.TopicConfig{Name: state, Compact: true, Partitions: len(input.Partitions), KeyHash: input.Config.KeyHash}
+	return samsa.TopicConfig{Name: state, Compact: true, Partitions: len(input.Partitions)}.WithKeyHashOf(input.Config)
 }
 
 // CreateForReader creates or adopts a state topic whose handlers have not started yet. It does not replace a

@@ -75,7 +75,7 @@ func (t *topicCopy) findTopics(ctx context.Context, mayCreate bool) (err error) 
 	case errors.Is(err, partition.UnknownTopic) && mayCreate:
 		t.target.Config, t.mustCreate = initialConfig(t.source.Config), true
 		if !t.to.IsKafka() {
-			t.target.Config.KeyHash = t.source.Config.KeyHash
+			t.target.Config = t.target.Config.WithKeyHashOf(t.source.Config)
 		}
 	case errors.Is(err, partition.UnknownTopic):
 		return fmt.Errorf("target cluster: %w; create it with %d partitions", err, want)

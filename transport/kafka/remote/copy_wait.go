@@ -125,7 +125,7 @@ func (w *waitTopicCopy) prepareTarget(ctx context.Context, to *samsa.Client) (er
 		cfg = w.topic.to.TopicAdmin().FollowSources(cfg, w.topic.to.TopicAdmin().ReplicationSources(w.topic.name))
 		if w.topic.mustCreate {
 			cfg.Replicas, cfg.MinISR = w.topic.target.Config.Replicas, w.topic.target.Config.MinISR
-			cfg.KeyHash = w.topic.target.Config.KeyHash
+			cfg = cfg.WithKeyHashOf(w.topic.target.Config)
 		}
 		err = w.topic.to.TopicAdmin().CreateUserTopic(ctx, cfg)
 	case len(w.target.Partitions) < want:

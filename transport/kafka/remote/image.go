@@ -103,6 +103,7 @@ func convertTopic(t kmsg.MetadataResponseTopic, config map[string]string, xxhash
 	if slices.Contains(xxhash64, topic.Config.Name) {
 		topic.Config.KeyHash = partition.XXHash64
 	}
+	topic.Config = topic.Config.WithoutChoices()
 	return topic, true
 }
 

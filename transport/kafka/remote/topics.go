@@ -243,7 +243,7 @@ func (l *clusterConn) replaceTopicConfig(ctx context.Context, r partition.Replac
 	case topic.Config != r.Change.Expect:
 		return partition.ChangeResponse{Code: partition.NotAttempted}, nil
 	}
-	next := truncateToMillis(r.Change.Config.WithDefaults(topic.Config.Replicas, false))
+	next := truncateToMillis(r.Change.Config.WithDefaults(topic.Config.Replicas, false)).WithoutChoices()
 	if next == topic.Config && r.Change.KafkaConfigs != "" { // the change has no field in TopicConfig
 		return partition.ChangeResponse{Code: partition.Unsupported, Text: useKafkaTools}, nil
 	}

@@ -193,7 +193,7 @@ func (t Topic) encode(w *wire.Writer, old []Partition) (dropped bool) {
 	w.ID(t.ID)
 	var config wire.Writer
 	req := partition.CreateTopicRequest{Config: t.Config, KafkaConfigs: t.KafkaConfigs}
-	if req.Config.KeyHash == partition.XXHash64 { // an archive omits it
+	if req.Config.Defaults.KeyHash == partition.XXHash64 { // an archive omits it
 		req.Config.KeyHash = 0
 	}
 	req.Encode(&config)
@@ -322,7 +322,10 @@ func (d *decoder) readCommit() Commit {
 
 func (d *decoder) readTopic(id partition.UUID, old []Partition) *Topic {
 	req, err := partition.DecodeCreateTopicRequest(d.Blob(math.MaxInt32))
-	req.Config.KeyHash = cmp.Or(req.Config.KeyHash, partition.XXHash64)
+	if req.Config.KeyHash == 0 {
+		req.Config.KeyHash = partition.XXHash64
+		req.Config.Defaults.KeyHash = partition.XXHash64
+	}
 	t := &Topic{ID: id, Config: req.Config, KafkaConfigs: req.KafkaConfigs, FormerlyCompacted: d.Bool()}
 	if !d.require(err == nil && t.Config.Partitions >= 1 && t.Config.Partitions <= maxPartitions, "topic") {
 		return t

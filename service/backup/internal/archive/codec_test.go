@@ -28,7 +28,7 @@ func examplePoints() (full, next *Point) {
 		Topics: []Topic{
 			{
 				ID: orders, KafkaConfigs: "retention.ms=1", FormerlyCompacted: true,
-				Config: partition.TopicConfig{Name: "orders", Partitions: 2, KeyHash: partition.Murmur2, SegmentAge: time.Hour, LogAppendTime: true}.WithDefaults(3, false),
+				Config: partition.TopicConfig{Name: "orders", Partitions: 2, KeyHash: partition.Murmur2, SegmentAge: time.Hour, LogAppendTime: true}.WithDefaults(3, false).WithoutChoices(),
 				Partitions: []Partition{{}, {
 					Bounds: Bounds{Start: 7, End: 30, Highest: 31, Removed: 8, Tail: Tail{First: 25, Next: 30, Checksum: 9, Epoch: 10}},
 					Extents: []Extent{
@@ -37,7 +37,7 @@ func examplePoints() (full, next *Point) {
 					},
 				}},
 			},
-			{ID: prices, Config: partition.TopicConfig{Name: "prices", Compact: true, KeyHash: partition.XXHash64}.WithDefaults(3, false), Partitions: make([]Partition, 1)},
+			{ID: prices, Config: partition.TopicConfig{Name: "prices", Compact: true, KeyHash: partition.XXHash64}.WithDefaults(3, false).WithoutChoices(), Partitions: make([]Partition, 1)},
 		},
 		Commits: []Commit{
 			{Group: "billing", ID: partition.ID{Topic: orders}, Offset: FromStart},
