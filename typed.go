@@ -39,8 +39,7 @@ type TypedTopic[T any] struct {
 	// Merge(stored, updated) in place of updated, the result of Encode. Merge must be safe for concurrent
 	// use, and must not modify its arguments. Send does not use it.
 	//
-	// Nil means that the stored value is replaced. Clear the Merge of [JSON] if your Decode reads a
-	// field that the type lacks, such as a former name, because the field would stay.
+	// The result is used only if it decodes to the same value as updated. Nil means that the stored value is replaced.
 	Merge func(stored, updated []byte) ([]byte, error)
 }
 

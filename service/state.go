@@ -30,11 +30,12 @@ type State[S any] struct {
 // [handle.DeleteState]. Names match as in encoding/json, regardless of case.
 //
 // A deleted map entry, a nil pointer and a field that is cleared and omitted lose their unknown fields.
-// An element of a list keeps those of the stored element with equal known fields. If there is none, it
-// keeps those of the element at its index, provided that the length is unchanged, and that no other
-// element continues that one.
 //
-// To remove a field for good, keep it in S with the option omitzero, and clear it in the handler.
+// An element of a list keeps those of the stored element with equal known fields. If an element whose
+// unknown fields are not empty is gone while a new or changed one appears, the attempt fails, because an edit
+// looks like a replacement. So never delete a field from the type of a list's elements.
+//
+// To remove another field for good, keep it in S with the option omitzero, and clear it in the handler.
 //
 // The unknown fields of a type with its own JSON or text methods are dropped with a warning, because
 // those methods may use any name.
@@ -47,9 +48,10 @@ func JSONState[S any](name string) State[S] { return StructState[S](name) }
 // changed value is committed together with the group's progress and the records that fn has sent, so each
 // record takes effect exactly once. See [handle.RunState] and [handle.DeleteState].
 //
-// The key is the one that the sender has given the record. If the Key of topic returns another, the App
-// logs a warning. It also warns when the handler replays a topic that has gained partitions, because the
-// records of a key from before and after that are applied in any order.
+// The key is the one that the sender has given the record. If the Key of topic returns another, the
+// record is treated like one that does not fit its type. While the keys change, use a declaration with a nil Key.
+// The App warns when the handler replays a topic that has gained partitions, because the records of a key
+// from before and after that are applied in any order.
 //
 // If the topic has KeyHistory, Attempts defaults to no limit, so a failing event holds up its key.
 //
@@ -74,7 +76,7 @@ func HandleState[T, S any](a *App, group string, topic Topic[T], state State[S],
 				return a.callHandler(ctx, Call{Group: group}, func(ctx context.Context) error { return fn(ctx, value, s) })
 			}
 		}
-		return handle.RunState(ctx, a.client, cfg, topic.Codec, state.Codec, warnOfOtherKey(a.logger, group, topic, wrapped))
+		return handle.RunState(ctx, a.client, cfg, topic.Codec, state.Codec, refuseOtherKey(topic.Key, wrapped))
 	})
 }
 

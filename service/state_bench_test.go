@@ -19,8 +19,11 @@ type (
 		benchItem
 		Note string
 	}
-	benchCart[Item any] struct{ Items []Item }
-	newerBenchCart      struct {
+	benchCart[Item any] struct {
+		Items  []Item
+		Clicks int
+	}
+	newerBenchCart struct {
 		benchCart[benchItem]
 		Note string
 	}
@@ -81,7 +84,7 @@ func updateStoredCart[S any](b *testing.B, stored S) {
 	require.NoError(b, newer.Close())
 	older := open(func(app *App) {
 		HandleState(app, "carts", clicks, JSONState[benchCart[benchItem]]("carts"), func(_ context.Context, _ int, cart *benchCart[benchItem]) error {
-			cart.Items[len(cart.Items)/2].Count++
+			cart.Clicks++
 			handled <- struct{}{}
 			return nil
 		})

@@ -3,31 +3,40 @@ package service
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"sync/atomic"
 
+	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/callback"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/keystate"
 )
 
-// warnOfOtherKey wraps a handler with state, so that it logs the first record whose key is not the declared
-// one. The state follows the record's key, by which the sender has partitioned and ordered the records.
-func warnOfOtherKey[T, S any](logger *slog.Logger, group string, topic Topic[T], fn func(context.Context, T, *S) error) func(context.Context, T, *S) error {
-	if topic.Key == nil || fn == nil {
+// refuseOtherKey wraps a handler with state, so that a record does not fit if its key is not the declared one.
+// The state follows the record's key, by which the sender has partitioned and ordered the records.
+func refuseOtherKey[T, S any](keyOf func(T) string, fn func(context.Context, T, *S) error) func(context.Context, T, *S) error {
+	if keyOf == nil || fn == nil {
 		return fn
 	}
-	var warned atomic.Bool
 	return func(ctx context.Context, value T, state *S) error {
-		if rec, _ := handle.Current(ctx); rec.Value != nil && !warned.Load() {
-			var declared string
-			_ = callback.Run("Topic.Key", func() { declared = topic.Key(value) }) // it may expect fields that only a sender has
-			if declared != "" && declared != string(rec.Key) && !warned.Swap(true) {
-				logger.Warn("record's key differs from the declared Key; the state follows the record's key", "group", group,
-					"topic", rec.Topic, "partition", rec.Partition, "offset", rec.Offset,
-					"key", fmt.Sprintf("%.100s", rec.Key), "declared_key", fmt.Sprintf("%.100s", declared),
-					"remedy", "declare the sender's Key, or first send the records to a topic with the key that the state needs")
-			}
+		if err := checkDeclaredKey(ctx, func() string { return keyOf(value) }); err != nil {
+			return err
 		}
 		return fn(ctx, value, state)
+	}
+}
+
+func checkDeclaredKey(ctx context.Context, declaredKey func() string) error {
+	rec, _ := handle.Current(ctx)
+	if rec.Value == nil {
+		return nil
+	}
+	var declared string
+	_ = callback.Run("Topic.Key", func() { declared = declaredKey() }) // it may expect fields that only a sender has
+	if declared == "" || declared == string(rec.Key) {
+		return nil
+	}
+	return &samsa.DecodeError{
+		TopicPartition: samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}, Offset: rec.Offset,
+		Err: fmt.Errorf("%w: it has %.100q, and the declared Key gives %.100q; declare the sender's Key or none, or use a process",
+			keystate.ErrOtherKey, rec.Key, declared),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -235,31 +236,37 @@ func TestStateGetReturnsACopy(t *testing.T) {
 	})
 }
 
-func TestHandleStateWarnsOnceIfTheSenderUsesAnotherKey(t *testing.T) {
+func TestHandleStateRefusesRecordsWithAnotherKeyThanTheDeclaredOne(t *testing.T) {
 	for name, c := range map[string]struct {
-		key      func(string) string
-		warnings int
+		key     func(string) string
+		letters int
 	}{
 		"same":      {commands.Key, 0},
 		"none":      {nil, 0},
 		"empty":     {func(string) string { return "" }, 0},
 		"panicking": {func(string) string { panic("no key") }, 0},
-		"other":     {strings.ToUpper, 1},
+		"other":     {strings.ToUpper, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster, totals := samsatest.Setup(t), JSONState[int]("totals")
 			f := openFixture(t, Config{Client: cluster.Client()})
-			HandleState(f.App, "sum", JSON("commands", c.key), totals, func(_ context.Context, _ string, n *int) error { *n++; return nil })
+			HandleState(f.App, "sum", JSON("commands", c.key), totals, countRecord)
 			cluster.Go(t, f.Run)
 			for range 2 {
 				require.NoError(t, commands.Send(t.Context(), f.App, "ann:ride"))
 			}
-			cluster.WaitIdle(t)
+			cluster.Advance(t, 10*time.Second)
 			total, _, err := totals.Get(t.Context(), f.App, "ann")
 			require.NoError(t, err)
-			require.Equal(t, 2, total, name)
-			require.Equal(t, c.warnings, strings.Count(f.logged(), "WARN"), name)
-			require.Equal(t, c.warnings, strings.Count(f.logged(), "key=ann declared_key=ANN:RIDE"), name)
+			require.Equal(t, 2-c.letters, total, name)
+			letters := 0
+			for letter, err := range handle.Letters(t.Context(), f.Client(), "sum") {
+				require.NoError(t, err)
+				require.Equal(t, handle.ReasonDecode, letter.Reason)
+				require.Contains(t, letter.Error, `it has "ann", and the declared Key gives "ANN:RIDE"`)
+				letters++
+			}
+			require.Equal(t, c.letters, letters, name)
 		})
 	}
 }

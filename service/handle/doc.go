@@ -74,7 +74,8 @@
 //     rebalance. A new one may not have joined yet, so it also covers the record's first 3 s.
 //
 // Afterwards, the handler's error has its usual effect. Malformed records never wait: those with invalid
-// JSON, and those whose decoder returns [io.EOF] or [io.ErrUnexpectedEOF]. Another content type counts as well-formed.
+// JSON, and those whose decoder returns [io.EOF] or [io.ErrUnexpectedEOF], except from the network.
+// Another content type counts as well-formed.
 //
 // A waiting record is attempted at least every 30 s, so a new owner soon handles it. Beyond 15,000
 // open records in a partition, that delay grows to at most 5 minutes. Package service/health reports the wait.

@@ -23,8 +23,9 @@ type Func func(ctx context.Context, rec samsa.Record) error
 
 // Typed returns a Func that decodes each record of a typed topic and passes its value to fn. A
 // record that cannot be decoded becomes a dead letter without further attempts, but a well-formed one may
-// first wait for a deploy; see "Changing a type" in the package documentation. For a tombstone, fn
-// receives the zero value. Use [Current] to get the underlying record.
+// first wait for a deploy; see "Changing a type" in the package documentation. A decoder that needs a
+// service, such as a schema registry, may return [Later], and its network errors are retried like those of fn.
+// For a tombstone, fn receives the zero value. Use [Current] to get the underlying record.
 //
 // fn is not called for the tombstone of a dead letter. No handler is called for the other records that Samsa writes
 // for itself into a state or a dead-letter topic.
@@ -41,11 +42,19 @@ func typedWith[T any](topic samsa.TypedTopic[T], fn func(context.Context, T) err
 		}
 		m, err := topic.Message(rec)
 		if err != nil {
-			return &permanentError{ReasonDecode, err}
+			return decodeFailure(err)
 		}
 		return fn(ctx, m.Value)
 	}
 	return h.handle
+}
+
+// decodeFailure makes a decoder's error permanent, unless it says that the record is not at fault.
+func decodeFailure(err error) error {
+	if _, postponed := errors.AsType[*postponedError](err); postponed || isNetworkError(err) {
+		return err
+	}
+	return &permanentError{ReasonDecode, err}
 }
 
 // RunTyped calls [Run] with the handler that [Typed] returns for topic and fn. If cfg.Topics is

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -170,12 +172,25 @@ func (res *attemptResult) isMismatch(it *window.Item) bool {
 // isMalformed reports whether no type could decode a record, given the error of one. For encodings other
 // than JSON, only a truncated value is known to be malformed.
 func isMalformed(rec *samsa.Record, err error) bool {
+	if isNetworkError(err) { // for example, of a schema registry
+		return false
+	}
 	_, isSyntaxError := errors.AsType[*json.SyntaxError](err)
 	isTruncated := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	claimsJSON := slices.ContainsFunc(rec.Headers, func(h samsa.Header) bool {
 		return strings.EqualFold(h.Key, "content-type") && isJSON(string(h.Value))
 	})
 	return (isSyntaxError || isTruncated || claimsJSON) && !json.Valid(rec.Value)
+}
+
+// isNetworkError does not rely on [net.Error], which the errors for a malformed address or URL implement too.
+func isNetworkError(err error) bool {
+	if request, ok := errors.AsType[*url.Error](err); ok && request.Op != "parse" {
+		return true
+	}
+	_, failedCall := errors.AsType[*net.OpError](err)
+	_, failedLookup := errors.AsType[*net.DNSError](err)
+	return failedCall || failedLookup
 }
 
 func isJSON(contentType string) bool {

@@ -99,7 +99,11 @@ func RunState[T, S any](ctx context.Context, client *samsa.Client, cfg Config, i
 	watched := func(ctx context.Context, in T, value *S) error {
 		rec, _ := Current(ctx)
 		replay.Observe(ctx, &rec)
-		return fn(ctx, in, value)
+		err := fn(ctx, in, value)
+		if errors.Is(err, keystate.ErrOtherKey) {
+			return &permanentError{ReasonDecode, err}
+		}
+		return err
 	}
 	binder := &stateBinder{names: keystate.Names{Group: cfg.Group, Input: input.Name, State: state.Name}, formerGroup: cfg.FormerGroup}
 	binder.inputs = describe(ctx, cfg, binder).Inputs

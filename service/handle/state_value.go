@@ -3,6 +3,7 @@ package handle
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -131,12 +132,10 @@ func (c *stateCodec) write(call *stateCall, before []byte, value any) error {
 		return call.update(rec.Value, rec.Headers)
 	}
 	dropped := jsoncodec.Dropped
-	if c.Merge != nil {
+	if merged, ok, err := c.merge(stored, before, rec.Value); err != nil {
+		return fmt.Errorf("state of key %.100q: merge with the stored value: %w", call.key, err)
+	} else if ok {
 		dropped = jsoncodec.DroppedByMerge
-		merged, err := c.Merge(stored, rec.Value)
-		if err != nil {
-			return fmt.Errorf("state of key %.100q: merge with the stored value: %w", call.key, err)
-		}
 		rec.Value = append([]byte{}, merged...) // nil would delete the key
 	}
 	if err := call.update(rec.Value, rec.Headers); err != nil {
@@ -146,6 +145,31 @@ func (c *stateCodec) write(call *stateCall, before []byte, value any) error {
 		c.warnOfDroppedField(call, field)
 	}
 	return nil
+}
+
+// merge returns the result of Merge, and whether to use it. The Merge of a JSON codec may not fit the Encode and
+// Decode that an application has put into it, and then takes members that they use for unknown ones.
+func (c *stateCodec) merge(stored, before, updated []byte) (merged []byte, ok bool, err error) {
+	if c.Merge == nil {
+		return nil, false, nil
+	}
+	merged, err = c.Merge(stored, updated)
+	if changed, isChanged := errors.AsType[*jsoncodec.ChangedElementError](err); isChanged && before != nil {
+		_, ownErr := c.Merge(before, updated)
+		if own, _ := errors.AsType[*jsoncodec.ChangedElementError](ownErr); own != nil && *own == *changed { // Encode writes that field
+			return nil, false, nil
+		}
+	}
+	return merged, err == nil && c.decodeAlike(merged, updated), err
+}
+
+func (c *stateCodec) decodeAlike(a, b []byte) bool {
+	if bytes.Equal(a, b) {
+		return true
+	}
+	first, firstErr := c.Decode(a)
+	second, secondErr := c.Decode(b)
+	return firstErr == nil && secondErr == nil && reflect.DeepEqual(first, second)
 }
 
 // checkReadable rejects a value that would fail all later records of its key.

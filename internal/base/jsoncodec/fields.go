@@ -18,7 +18,6 @@ type field struct {
 	omitEmpty, omitZero bool
 	quoted              bool // the option "string" applies
 
-	// These are set only if isV2.
 	fallback    bool // the field has no name, and holds the members that belong to no other field
 	unsupported bool // encoding/json rejects the struct because of the option "format"
 }
@@ -68,7 +67,7 @@ func appendFields(all []field, t reflect.Type, index []int, outer []reflect.Type
 		}
 		name, options := parseTag(tag)
 		path := append(slices.Clip(index), i)
-		embeds := name == "" && isV2 && slices.Contains(options, "embed")
+		embeds := name == "" && slices.Contains(options, "embed")
 		switch {
 		case name == "" && embedsStruct, embeds && target.Kind() == reflect.Struct:
 			all = appendFields(all, target, path, append(outer, t))
@@ -79,7 +78,7 @@ func appendFields(all []field, t reflect.Type, index []int, outer []reflect.Type
 				name: cmp.Or(name, sf.Name), index: path, typ: sf.Type, tagged: name != "",
 				omitEmpty: slices.Contains(options, "omitempty"), omitZero: slices.Contains(options, "omitzero"),
 				quoted:      slices.Contains(options, "string") && isScalar(target.Kind()),
-				unsupported: isV2 && slices.Contains(options, "format"),
+				unsupported: slices.Contains(options, "format"),
 			})
 		}
 	}

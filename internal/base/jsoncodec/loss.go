@@ -121,6 +121,8 @@ func hasData(v reflect.Value) bool {
 		return false
 	case reflect.Map, reflect.Slice:
 		return v.Len() > 0
+	case reflect.Interface: // a nil pointer is stored as null
+		return !v.IsNil() && (v.Elem().Kind() != reflect.Pointer || !v.Elem().IsNil())
 	case reflect.Struct:
 		for sf, part := range v.Fields() {
 			if holdsData(sf) && hasData(part) {

@@ -168,7 +168,7 @@ func encodeStruct(v reflect.Value, fields []field, depth int) ([]byte, error) {
 // encodeQuoted leaves a field with the option "string" to encoding/json, in a struct of its own. A further
 // marshaler would omit the quotes that the decoder expects.
 //
-// If isV2, the decoder passes the quotes on to the unmarshaler. They then remain only if that accepts them,
+// The decoder passes the quotes on to the unmarshaler. They then remain only if that accepts them,
 // which keeps the value readable for a build with an earlier Go.
 func encodeQuoted(v reflect.Value) ([]byte, error) {
 	holder := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "V", Type: v.Type(), Tag: `json:",string"`}}))
@@ -178,7 +178,7 @@ func encodeQuoted(v reflect.Value) ([]byte, error) {
 		value = holder.Elem().Interface()
 	}
 	b, err := marshalPlain(value)
-	if _, skipped, _ := classify(v); isV2 && skipped && !decodesTo(b, holder.Elem()) {
+	if _, skipped, _ := classify(v); skipped && !decodesTo(b, holder.Elem()) {
 		b, err = marshalPlain(holder.Interface())
 	}
 	if err != nil {

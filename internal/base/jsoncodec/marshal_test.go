@@ -143,11 +143,7 @@ func TestMarshalQuotesFieldsAsTheDecoderExpects(t *testing.T) {
 		Word    word           `json:",string"`
 		Lenient lenientCounter `json:",string"`
 	}{4, "a", 5}
-	want := `{"Strict":"4","Word":"\"a\"","Lenient":"5"}`
-	if isV2 {
-		want = `{"Strict":4,"Word":"a","Lenient":"5"}`
-	}
-	requireRoundTrip(t, value, want)
+	requireRoundTrip(t, value, `{"Strict":4,"Word":"a","Lenient":"5"}`)
 }
 
 // Every supported Go version must write and read these bytes, so that an upgrade of Go changes no stored value.

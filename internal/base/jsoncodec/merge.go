@@ -8,21 +8,22 @@ import (
 	"slices"
 )
 
-// Merger returns [KeepUnknown] for one type. The result never fails.
+// Merger returns [KeepUnknown] for one type.
 func Merger(t reflect.Type) func(stored, updated []byte) ([]byte, error) {
-	return func(stored, updated []byte) ([]byte, error) { return KeepUnknown(t, stored, updated), nil }
+	return func(stored, updated []byte) ([]byte, error) { return KeepUnknown(t, stored, updated) }
 }
 
 // KeepUnknown returns updated, an encoded value of type t, with the members of stored that belong to
 // no field of their struct, at any depth. Its time is linear in the size of the values.
 //
 // A part that the update has removed or set to null loses its unknown members. So does a type with a
-// marshaler, an unmarshaler or a fallback field, which may use members that no field names. For the
-// elements of a list, see merger.pairElements. If either value is not JSON, the result is updated.
-func KeepUnknown(t reflect.Type, stored, updated []byte) []byte {
+// marshaler, an unmarshaler or a fallback field, which may use members that no field names. An element of a
+// list keeps those of the stored element with equal known fields; see [ChangedElementError] for the others.
+// If either value is not JSON, the result is updated.
+func KeepUnknown(t reflect.Type, stored, updated []byte) ([]byte, error) {
 	found := surveyOf(t, stored)
 	if found == nil || !found.outline.hasUnknown || !json.Valid(updated) {
-		return updated
+		return updated, nil
 	}
 	outline := &found.outline
 	storedTree := parseTree(t, stored, outline)
@@ -35,7 +36,10 @@ func KeepUnknown(t reflect.Type, stored, updated []byte) []byte {
 	}
 	m := merger{out: make([]byte, 0, max(len(stored), len(updated))), classes: make(map[string]int)}
 	m.merge(storedTree, loaded, updatedTree)
-	return m.out
+	if m.err != nil {
+		return nil, m.err
+	}
+	return m.out, nil
 }
 
 // reencode returns the encoding of the value that stored decodes to, or nil if there is none.
@@ -56,7 +60,9 @@ func reencode(t reflect.Type, stored []byte) []byte {
 // encoding omits the part.
 type merger struct {
 	out     []byte
-	classes map[string]int // by signature; see classOf
+	path    []string             // the names of the members that are being merged
+	err     *ChangedElementError // the first
+	classes map[string]int       // by signature; see classOf
 }
 
 // merge writes one part. stored is nil if the part is new.
@@ -78,7 +84,9 @@ func (m *merger) mergeObject(stored, loaded, updated *treeNode) {
 	for i := range updated.children {
 		member := &updated.children[i]
 		m.writeKey(member)
+		m.path = append(m.path, labelOf(updated, member))
 		m.merge(remaining[member.name], loadedMembers[member.name], member)
+		m.path = m.path[:len(m.path)-1]
 		delete(remaining, member.name)
 	}
 	maps.DeleteFunc(remaining, func(name string, member *treeNode) bool {
@@ -117,8 +125,11 @@ func (m *merger) mergeList(stored, loaded, updated *treeNode) {
 	if loaded != nil && loaded.kind == reflect.Slice {
 		before = loaded.children // an array may differ in length from the stored one
 	}
+	sources := m.pairElements(before, updated.children)
+	m.path = append(m.path, anyElement)
+	m.checkUnpaired(stored.children[:min(len(stored.children), len(before))], sources)
 	m.out = append(m.out, '[')
-	for i, source := range m.pairElements(before, updated.children) {
+	for i, source := range sources {
 		if i > 0 {
 			m.out = append(m.out, ',')
 		}
@@ -129,13 +140,13 @@ func (m *merger) mergeList(stored, loaded, updated *treeNode) {
 		}
 	}
 	m.out = append(m.out, ']')
+	m.path = m.path[:len(m.path)-1]
 }
 
 const noSource = -1
 
 // pairElements returns, for each element of after, the index of the one of before that it continues,
-// or noSource. That is an element with equal known fields. Otherwise it is the one at the same index,
-// if the length is unchanged and no other element continues that one.
+// or noSource. That is an element with equal known fields.
 func (m *merger) pairElements(before, after []treeNode) []int {
 	sources := slices.Repeat([]int{noSource}, len(after))
 	taken := make([]bool, len(before))
@@ -177,12 +188,6 @@ func (m *merger) pairElements(before, after []treeNode) []int {
 		if equal := moved[class]; sources[i] == noSource && len(equal) > 0 {
 			pair(i, equal[0])
 			moved[class] = equal[1:]
-		}
-	}
-
-	for i := range after {
-		if sameLength && sources[i] == noSource && !taken[i] {
-			pair(i, i)
 		}
 	}
 	return sources

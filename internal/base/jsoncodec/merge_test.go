@@ -38,8 +38,8 @@ func TestKeepUnknownAddsOnlyMembersWithoutAField(t *testing.T) {
 		{account{}, `{"Spare":{"Price":1,"Tax":1}}`, `{}`, `{}`},
 		{account{}, `{"Spare":{"Price":0,"Tax":1}}`, `{}`, `{"Spare":{"Price":0,"Tax":1}}`},
 		{account{}, `{"Spare":{"Tax":1}}`, `{"Spare":{"Price":1}}`, `{"Spare":{"Price":1,"Tax":1}}`},
-		{[2]item{}, `[{"Tax":1}]`, `[{"Price":1},{"Price":0}]`, `[{"Price":1,"Tax":1},{"Price":0}]`},
-		{[1]item{}, `[{"Tax":1},{"Tax":2}]`, `[{"Price":1}]`, `[{"Price":1,"Tax":1}]`},
+		{[2]item{}, `[{"Tax":1}]`, `[{"Price":0},{"Price":1}]`, `[{"Price":0,"Tax":1},{"Price":1}]`},
+		{[1]item{}, `[{"Tax":1},{"Tax":2}]`, `[{"Price":0}]`, `[{"Price":0,"Tax":1}]`},
 
 		// a codec with its own Encode or Decode
 		{account{}, `7`, `{}`, `{}`},
@@ -49,13 +49,14 @@ func TestKeepUnknownAddsOnlyMembersWithoutAField(t *testing.T) {
 		{account{}, `{"version":1}`, `{"version":2}`, `{"version":2}`},
 		{account{}, `{"Total":"1","Spare":{"Price":1,"Tax":1},"New":1}`, `{"Total":1}`, `{"Total":1,"New":1}`},
 	} {
-		got := KeepUnknown(reflect.TypeOf(c.value), []byte(c.stored), []byte(c.updated))
+		got := mustKeepUnknown(t, reflect.TypeOf(c.value), []byte(c.stored), []byte(c.updated))
 		require.Equal(t, c.want, string(got), c.stored)
 	}
 }
 
 // The notation "a1" stands for an element whose known field is "a", and whose unknown one is "1".
 func TestKeepUnknownPairsTheElementsOfAList(t *testing.T) {
+	const fails = "!"
 	type element struct{ Known string }
 	list := func(elements string) []byte {
 		var objects []string
@@ -69,22 +70,30 @@ func TestKeepUnknownPairsTheElementsOfAList(t *testing.T) {
 		return []byte("[" + strings.Join(objects, ",") + "]")
 	}
 	for name, c := range map[string]struct{ stored, updated, want string }{
-		"append":                   {"a1 b2", "a b c", "a1 b2 c"},
-		"prepend":                  {"a1 b2", "c a b", "c a1 b2"},
-		"remove":                   {"a1 b2 c3", "a c", "a1 c3"},
-		"sort":                     {"c1 a2 b3", "a b c", "a2 b3 c1"},
-		"change":                   {"a1 b2", "a x", "a1 x2"},
-		"change and append":        {"a1 b2", "a x c", "a1 x c"},
-		"change and remove":        {"a1 b2", "x", "x"},
-		"slide":                    {"a1 b2", "b c", "b2 c"},
-		"move one without unknown": {"a1 b", "b c", "b c"},
-		"copy":                     {"a1", "a a", "a1 a"},
-		"change one of two equal":  {"a1 a2 b3", "x a y", "x1 a2 y3"},
-		"remove one of two equal":  {"a1 b2 a3", "b a", "b2 a3"},
-		"move two equal":           {"a1 a2 b3", "c d a a e", "c d a1 a2 e"},
-		"clear":                    {"a1", "", ""},
+		"append":                  {"a1 b2", "a b c", "a1 b2 c"},
+		"prepend":                 {"a1 b2", "c a b", "c a1 b2"},
+		"remove":                  {"a1 b2 c3", "a c", "a1 c3"},
+		"sort":                    {"c1 a2 b3", "a b c", "a2 b3 c1"},
+		"change":                  {"a1 b2", "a x", fails},
+		"change and append":       {"a1 b2", "a x c", fails},
+		"change and remove":       {"a1 b2", "x", fails},
+		"slide":                   {"a1 b2", "b c", fails},
+		"change one without":      {"a1 b", "a x", "a1 x"},
+		"change an empty one":     {`a0 b0.0 cnull dfalse e"" f[] g{} h"0001-01-01T00:00:00Z"`, "x", "x"},
+		"change a list of zeros":  {"a[0]", "x", fails},
+		"change an object":        {`a{"k":0}`, "x", fails},
+		"copy":                    {"a1", "a a", "a1 a"},
+		"change one of two equal": {"a1 a2 b3", "x a b", fails},
+		"remove one of two equal": {"a1 b2 a3", "b a", "b2 a3"},
+		"move two equal":          {"a1 a2 b3", "c d a a e b", "c d a1 a2 e b3"},
+		"clear":                   {"a1", "", ""},
 	} {
-		got := KeepUnknown(reflect.TypeFor[[]element](), list(c.stored), list(c.updated))
+		got, err := KeepUnknown(reflect.TypeFor[[]element](), list(c.stored), list(c.updated))
+		if c.want == fails {
+			require.Equal(t, &ChangedElementError{Field: "*.New"}, err, name)
+			continue
+		}
+		require.NoError(t, err, name)
 		require.Equal(t, string(list(c.want)), string(got), name)
 	}
 
@@ -93,8 +102,21 @@ func TestKeepUnknownPairsTheElementsOfAList(t *testing.T) {
 		Price float64
 		Count int
 	}
-	got := KeepUnknown(reflect.TypeFor[[]priced](), []byte(`[{"Price":1},{"price":2.0,"Tax":2}]`), []byte(`[{"Price":2,"Count":0}]`))
+	got := mustKeepUnknown(t, reflect.TypeFor[[]priced](), []byte(`[{"Price":1},{"price":2.0,"Tax":2}]`), []byte(`[{"Price":2,"Count":0}]`))
 	require.Equal(t, `[{"Price":2,"Count":0,"Tax":2}]`, string(got))
+}
+
+func TestChangedElementErrorHasThePathOfTheField(t *testing.T) {
+	stored := `{"ID":1,"Child":{"Map":{"ann":{"List":[{"ID":2,"Old":0,"Child":{"ID":3,"List":[{"New":"a"}]}}]}}}}`
+	updated := `{"ID":1,"Child":{"Map":{"ann":{"List":[{"ID":4}]}}}}`
+	_, err := KeepUnknown(reflect.TypeFor[olderTree](), []byte(stored), []byte(updated))
+	require.ErrorContains(t, err, "field Child.Map.*.List.*.Child.List.*.New;")
+}
+
+func mustKeepUnknown(t require.TestingT, typ reflect.Type, stored, updated []byte) []byte {
+	merged, err := KeepUnknown(typ, stored, updated)
+	require.NoError(t, err)
+	return merged
 }
 
 type (
@@ -116,7 +138,8 @@ type (
 // A treeEditor generates and changes trees whose IDs are unique.
 type treeEditor struct {
 	*rapid.T
-	lastID int
+	lastID     int
+	entersList bool // the edit may have changed an element
 }
 
 func (e *treeEditor) upTo(n int) int { return rapid.IntRange(0, n).Draw(e.T, "choice") }
@@ -159,6 +182,7 @@ func (e *treeEditor) edit(tree *newerTree) {
 		}
 	default:
 		for i := range tree.List {
+			e.entersList = true
 			e.edit(&tree.List[i])
 		}
 		for _, key := range slices.Sorted(maps.Keys(tree.Map)) {
@@ -184,14 +208,18 @@ func mustMarshal(t require.TestingT, value any) []byte {
 	return encoded
 }
 
-func TestUpdateOfAnOlderBuildEqualsThatOfANewerOne(t *testing.T) {
+func TestUpdateOfAnOlderBuildEqualsThatOfANewerOneOrFails(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := treeEditor{T: t}
 		tree := e.generate(3)
 		stored := mustMarshal(t, tree)
 		e.edit(&tree)
 		want := mustMarshal(t, tree)
-		merged := KeepUnknown(reflect.TypeFor[olderTree](), stored, recode[olderTree](t, want))
+		merged, err := KeepUnknown(reflect.TypeFor[olderTree](), stored, recode[olderTree](t, want))
+		if err != nil {
+			require.True(t, e.entersList, "only a changed element may fail: %v", err)
+			return
+		}
 		require.Equal(t, string(want), string(recode[newerTree](t, merged)))
 	})
 }
@@ -207,17 +235,21 @@ func FuzzKeepUnknown(f *testing.F) {
 			t.Skip()
 		}
 		updated := mustMarshal(t, value)
-		merged := KeepUnknown(reflect.TypeFor[olderTree](), []byte(stored), updated)
+		merged, err := KeepUnknown(reflect.TypeFor[olderTree](), []byte(stored), updated)
+		if err != nil {
+			require.ErrorAs(t, err, new(*ChangedElementError))
+			return
+		}
 		require.Equal(t, string(updated), string(recode[olderTree](t, merged)))
 	})
 }
 
 // nestedValues returns lists of the given depth with an unknown field on each level, and an update of
-// the innermost one.
+// the outermost ID.
 func nestedValues(depth int) (stored, updated []byte) {
 	end := strings.Repeat("]}", depth)
 	stored = []byte(strings.Repeat(`{"ID":1,"New":"a","List":[`, depth) + `{"ID":1}` + end)
-	updated = []byte(strings.Repeat(`{"ID":1,"List":[`, depth) + `{"ID":2}` + end)
+	updated = []byte(`{"ID":2,"List":[` + strings.Repeat(`{"ID":1,"List":[`, depth-1) + `{"ID":1}` + end)
 	return stored, updated
 }
 
@@ -226,7 +258,7 @@ func TestKeepUnknownAllocatesInProportionToTheDepth(t *testing.T) {
 		stored, updated := nestedValues(depth)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		merged := KeepUnknown(reflect.TypeFor[olderTree](), stored, updated)
+		merged := mustKeepUnknown(t, reflect.TypeFor[olderTree](), stored, updated)
 		runtime.ReadMemStats(&after)
 		require.Len(t, merged, len(stored))
 		return after.TotalAlloc - before.TotalAlloc
@@ -239,13 +271,13 @@ func TestKeepUnknownBuildsNoTreeOfPartsWithoutUnknownMembers(t *testing.T) {
 	updated := mustMarshal(t, tree)
 	tree.New = "a"
 	stored := mustMarshal(t, tree)
-	require.Less(t, testing.AllocsPerRun(10, func() { KeepUnknown(reflect.TypeFor[olderTree](), stored, updated) }), 100.0)
+	require.Less(t, testing.AllocsPerRun(10, func() { mustKeepUnknown(t, reflect.TypeFor[olderTree](), stored, updated) }), 100.0)
 }
 
 func TestKeepUnknownReturnsTheUpdateItselfIfNothingIsUnknown(t *testing.T) {
 	_, value := nestedValues(3)
 	updated := slices.Clone(value)
-	require.Same(t, &updated[0], &KeepUnknown(reflect.TypeFor[olderTree](), value, updated)[0])
+	require.Same(t, &updated[0], &mustKeepUnknown(t, reflect.TypeFor[olderTree](), value, updated)[0])
 }
 
 func BenchmarkKeepUnknown(b *testing.B) {
@@ -254,7 +286,7 @@ func BenchmarkKeepUnknown(b *testing.B) {
 			b.SetBytes(int64(len(stored)))
 			b.ReportAllocs()
 			for b.Loop() {
-				KeepUnknown(reflect.TypeFor[olderTree](), stored, updated)
+				mustKeepUnknown(b, reflect.TypeFor[olderTree](), stored, updated)
 			}
 		})
 	}

@@ -314,20 +314,23 @@ func droppedByEmbedding(t reflect.Type) (dropped []field) {
 }
 
 func inheritsMarshalJSON(t reflect.Type) bool {
-	method, ok := t.MethodByName("MarshalJSON")
+	method, ok := jsonMarshalMethod(t)
 	return ok && isPromoted(method)
 }
 
-// decidingMethod returns the unmarshaler that the decoder prefers, or else the value's MarshalJSON.
+// decidingMethod returns the unmarshaler that the decoder prefers, or else the value's JSON marshaler.
 // The names are constants, because the linker would otherwise keep all methods of the program.
 func decidingMethod(t reflect.Type) (reflect.Method, bool) {
+	if m, ok := reflect.PointerTo(t).MethodByName("UnmarshalJSONFrom"); ok {
+		return m, true
+	}
 	if m, ok := reflect.PointerTo(t).MethodByName("UnmarshalJSON"); ok {
 		return m, true
 	}
 	if m, ok := reflect.PointerTo(t).MethodByName("UnmarshalText"); ok {
 		return m, true
 	}
-	return t.MethodByName("MarshalJSON")
+	return jsonMarshalMethod(t)
 }
 
 func holdsData(sf reflect.StructField) bool {

@@ -250,3 +250,12 @@ func TestEncoderReportsACycle(t *testing.T) {
 	_, err := Encoder[*chain]()(cycle)
 	require.ErrorContains(t, err, "cycle")
 }
+
+func TestEncoderStoresOnlyANilPointerInAnErrorField(t *testing.T) {
+	type result struct{ Err error }
+	encoded, err := Encoder[result]()(result{(*ChangedElementError)(nil)})
+	require.NoError(t, err)
+	require.JSONEq(t, `{"Err":null}`, string(encoded))
+	_, err = Encoder[result]()(result{new(ChangedElementError)})
+	require.ErrorContains(t, err, "field Err")
+}

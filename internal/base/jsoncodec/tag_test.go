@@ -10,19 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestParseTagOfEachVersion(t *testing.T) {
-	for tag, want := range map[string][2]string{
-		"a b<":   {"a b<", "a b<"},
-		"größe":  {"größe", "größe"},
-		"price€": {"", "price€"},
-		"_a1'b":  {"", "_a1"},
-		"1a'b":   {"", ""},
-	} {
-		v1, _ := parseTagV1(tag)
-		v2, _ := parseTagV2(tag)
-		require.Equal(t, want, [2]string{v1, v2}, tag)
+func TestParseTagKeepsTheValidBeginningOfNamesAndOptions(t *testing.T) {
+	for tag, want := range map[string]string{"a b<": "a b<", "größe": "größe", "price€": "price€", "_a1'b": "_a1", "1a'b": ""} {
+		name, _ := parseTag(tag)
+		require.Equal(t, want, name, tag)
 	}
-	_, options := parseTagV2("a,omitempty;x, string,format:unix")
+	_, options := parseTag("a,omitempty;x, string,format:unix")
 	require.Equal(t, []string{"omitempty", "", "format"}, options)
 }
 

@@ -3,6 +3,7 @@ package jsoncodec
 import (
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"reflect"
 	"runtime"
 	"slices"
@@ -50,13 +51,9 @@ func describe(t reflect.Type) *typeInfo {
 		info.fields = structFields(t)
 	}
 	switch {
-	case t.Name() == "" && !isV2: // that decoder ignores the methods of an unnamed struct
 	case marshalsJSON(t):
 	case unmarshalsJSON(p): // the decoder prefers this to UnmarshalText
-		method, ok := p.MethodByName("MarshalJSON")
-		if !ok {
-			method, ok = p.MethodByName("MarshalJSONTo")
-		}
+		method, ok := jsonMarshalMethod(p)
 		info.pointerJSON = ok && marshalsJSON(p) && !coversOnlyEmbedded(marshalsJSON, t, info.fields, method)
 	case implements[encoding.TextUnmarshaler](p) && !info.valueMarshaler:
 		method, ok := p.MethodByName("MarshalText")
@@ -65,16 +62,24 @@ func describe(t reflect.Type) *typeInfo {
 	return info
 }
 
+// jsonMarshalMethod returns the JSON marshaler that the encoder prefers.
+func jsonMarshalMethod(t reflect.Type) (reflect.Method, bool) {
+	if m, ok := t.MethodByName("MarshalJSONTo"); ok {
+		return m, true
+	}
+	return t.MethodByName("MarshalJSON")
+}
+
 func marshalsJSON(t reflect.Type) bool {
-	return implements[json.Marshaler](t) || implements[streamMarshaler](t)
+	return implements[json.Marshaler](t) || implements[jsonv2.MarshalerTo](t)
 }
 
 func unmarshalsJSON(t reflect.Type) bool {
-	return implements[json.Unmarshaler](t) || implements[streamUnmarshaler](t)
+	return implements[json.Unmarshaler](t) || implements[jsonv2.UnmarshalerFrom](t)
 }
 
 func marshalsText(t reflect.Type) bool {
-	return implements[encoding.TextMarshaler](t) || isV2 && implements[encoding.TextAppender](t)
+	return implements[encoding.TextMarshaler](t) || implements[encoding.TextAppender](t)
 }
 
 // coversOnlyEmbedded reports whether a struct inherits a marshaler from an embedded field, and has

@@ -119,7 +119,7 @@ var deployReverts = []overlay.Bug{
 	{Name: "deploys: marshalers with pointer receivers are skipped", Rules: "changes state", Flags: searchDeploys,
 		Edits: overlay.Replace("internal/base/jsoncodec/marshal.go", "; missesMarshaler(v, 0) {", "; false && missesMarshaler(v, 0) {")},
 	{Name: "deploys: an older build erases newer fields", Rules: "state", Flags: searchDeploys,
-		Edits: overlay.Replace("service/handle/state_value.go", "if c.Merge != nil {", "if false {")},
+		Edits: overlay.Replace("service/handle/state_value.go", "if c.Merge == nil {", "if true {")},
 	{Name: "deploys: a new format becomes dead letters in a rolling deploy", Rules: "letters", Flags: searchDeploys,
 		Edits: overlay.Replace("service/handle/hold.go", "case w.mayBeInDeploy(s, it):", "case false:")},
 	{Name: "deploys: another service's new format becomes dead letters", Rules: "letters", Flags: searchDeploys,

@@ -1,5 +1,3 @@
-//go:build goexperiment.jsonv2
-
 package jsoncodec
 
 import (
@@ -66,6 +64,28 @@ func TestKeepUnknownLeavesMembersToFallbackField(t *testing.T) {
 	type open struct {
 		Rest map[string]int `json:",embed"`
 	}
-	merged := KeepUnknown(reflect.TypeFor[open](), []byte(`{"a":1,"b":1}`), []byte(`{"a":2}`))
+	merged := mustKeepUnknown(t, reflect.TypeFor[open](), []byte(`{"a":1,"b":1}`), []byte(`{"a":2}`))
 	require.Equal(t, `{"a":2}`, string(merged))
+}
+
+type streamedCents struct{ Cents int64 }
+
+func (c streamedCents) MarshalJSONTo(e *jsontext.Encoder) error {
+	return json.MarshalEncode(e, c.Cents)
+}
+
+func (c *streamedCents) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	return json.UnmarshalDecode(d, &c.Cents)
+}
+
+func TestEncoderNamesAFieldBesideEmbeddedStreamMethods(t *testing.T) {
+	type payment struct {
+		streamedCents
+		Payee string
+	}
+	_, err := Encoder[payment]()(payment{streamedCents{5}, "ann"})
+	require.ErrorContains(t, err, "field Payee")
+	encoded, err := Encoder[payment]()(payment{streamedCents: streamedCents{5}})
+	require.NoError(t, err)
+	require.Equal(t, "5", string(encoded))
 }
