@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/samsalog/samsa v0.0.0-20270109214507-c496c82cc402
+	github.com/samsalog/samsa v0.0.0-20270110022146-649ab458fcb7
 	github.com/stretchr/testify v1.12.1
 )
 
