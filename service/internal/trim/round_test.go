@@ -97,7 +97,7 @@ func TestUnnamedGroupHoldsRecordsOnlyOfPublicTopicsThatItReads(t *testing.T) {
 			f.must(f.admin.DeleteTopic(f.t.Context(), jobs))
 			f.create("joy")
 			consumer := f.join("other", "jo*")
-			f.must(consumer.Commit(f.t.Context()))
+			f.must(consumer.CommitAt(f.t.Context(), consumer.Processed()...))
 			f.must(consumer.Close())
 			f.create(jobs)
 		}, 0},

@@ -41,7 +41,7 @@ func TestSupportingTopicsKeepTheirStoredSettings(t *testing.T) {
 			{true, samsa.TopicConfig{Name: topics.JobTableTopic("orders"), Compact: true, MaxBatchBytes: largestBatch, MinCompactionLag: 90 * time.Second}},
 			{true, samsa.TopicConfig{Name: topics.ForwardTopic("count", "orders"), Partitions: partitions, MaxBatchBytes: handlerBatch, Retention: -1, RetentionBytes: -1}},
 			{false, samsa.TopicConfig{Name: topics.StateOwnerTopic("totals"), Retention: -1, RetentionBytes: -1}},
-			{false, samsa.TopicConfig{Name: "totals", Partitions: partitions, Compact: true, KeyHash: samsa.Murmur2}},
+			{false, samsa.TopicConfig{Name: "totals", Partitions: partitions, Compact: true}},
 		} {
 			// A second topic shows how the cluster stores the expected settings.
 			name, want := tt.settings.Name, tt.settings
@@ -49,6 +49,7 @@ func TestSupportingTopicsKeepTheirStoredSettings(t *testing.T) {
 				want = topics.Sign(want)
 			}
 			want.Name, want.MinISR = "like-"+name, 1
+			want.KeyHash = samsa.Murmur2
 			require.NoError(t, f.client.CreateTopic(t.Context(), want))
 			want = f.storedSettings(want.Name)
 			want.Name = name
