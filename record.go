@@ -36,24 +36,24 @@ type (
 	// [AcksLeader] and [AcksNone].
 	Acks = partition.Acks
 	// TopicConfig is the configuration of a topic. Only Name is required. For every other field,
-	// the zero value selects the default.
+	// the zero value selects the default. A limit that you set does not wait for handlers, even if it equals the default.
 	//
 	//	Name           string        // 1 to 249 characters from a-z A-Z 0-9 . _ -
 	//	Partitions     int           // number of partitions; default 1
 	//	Replicas       int           // replication factor; default one per broker, up to 3
 	//	MinISR         int           // in-sync replicas required for a write with AcksAll; default 2, or 1 with one replica
-	//	Retention      time.Duration // how long records are kept; default 7 days; -1 for no limit
+	//	Retention      time.Duration // how long records are kept; default 7 days, and until they are handled; -1 for no limit
 	//	RetentionBytes int64         // bytes kept per partition; default no limit, or 256 MiB in memory; -1 for no limit
 	//	SegmentBytes   int64         // size at which a new segment file is started; default 64 MiB
 	//	MaxBatchBytes  int           // maximum size of a batch after compression; default 1 MiB
 	//	Compact        bool          // keep the latest record of each key instead of deleting records by age
 	//	Durability     Durability    // default Synced
-	//	KeyHash        KeyHash       // hash function of ByKey; default Murmur2, or XXHash64 if one of the application's topics has that
+	//	KeyHash        KeyHash       // hash function of ByKey; default Murmur2, or XXHash64 if one of the application's topics has that by default
 	//
 	//	SegmentAge         time.Duration // roll segments at least this often; by default, as often as retention and compaction require
 	//	MinCompactionLag   time.Duration // how long a record is safe from compaction; zero or -1 for no minimum
 	//	MaxCompactionLag   time.Duration // an overwritten or deleted value is removed within this time; default MinCompactionLag plus a day; -1 for no limit
-	//	TombstoneRetention time.Duration // how long a tombstone outlives the values that it deletes; default a day; -1 for no limit
+	//	TombstoneRetention time.Duration // how long a tombstone outlives the values that it deletes; default a day, and until it is handled; -1 for no limit
 	//	CompactAndDelete   bool          // compact, and also apply Retention and RetentionBytes
 	//
 	//	LogAppendTime     bool          // the leader replaces each record's timestamp with the time of the append
@@ -65,7 +65,8 @@ type (
 	//	Defaults TopicDefaults // in the configuration of an existing topic: the values that nobody has chosen
 	TopicConfig = partition.TopicConfig
 	// TopicDefaults marks those of Retention, RetentionBytes and KeyHash in a [TopicConfig] that nobody has
-	// chosen. It repeats their values, so assigning another value to a setting makes it a choice.
+	// chosen. It repeats their values, so assigning another value to a setting makes it a choice. To choose the
+	// same value, set it in a new TopicConfig.
 	TopicDefaults = partition.TopicDefaults
 	// KeyHash is the hash function that maps keys to partitions. It is fixed when a topic is
 	// created. The values are [Murmur2] and [XXHash64]. Zero leaves the choice to the cluster.

@@ -146,3 +146,12 @@ func (c TopicConfig) ZeroResetFields(change TopicConfig) TopicConfig {
 	}
 	return c
 }
+
+// CheckNoUseDefault fails if a field is [UseDefault]. For an existing topic, that could mean either "change nothing"
+// or "return to the default".
+func (c TopicConfig) CheckNoUseDefault() error {
+	if c.ZeroResetFields(c) != c {
+		return &Error{Code: InvalidTopic, Text: "UseDefault is only for Client.AlterTopic; leave the setting zero"}
+	}
+	return nil
+}

@@ -60,6 +60,12 @@ func TestKeepingChoicesOfAppliesOnlyToUnchangedValues(t *testing.T) {
 	require.Equal(t, TopicDefaults{Retention: week, KeyHash: XXHash64}, before.KeepingChoicesOf(after).Defaults)
 }
 
+func TestWithKeyHashOfCarriesTheChoice(t *testing.T) {
+	chosen := TopicConfig{KeyHash: XXHash64}
+	require.Equal(t, chosen, TopicConfig{}.WithKeyHashOf(chosen))
+	require.Equal(t, chosen.WithoutChoices(), TopicConfig{}.WithKeyHashOf(chosen.WithoutChoices()))
+}
+
 func TestEndedHoldsAreChosenLimitsThatReplaceAnActiveDefault(t *testing.T) {
 	type config = TopicConfig
 	all := config{Retention: week, RetentionBytes: memoryLimit, TombstoneRetention: time.Hour}
@@ -73,6 +79,7 @@ func TestEndedHoldsAreChosenLimitsThatReplaceAnActiveDefault(t *testing.T) {
 		"already chosen":     {config{CompactAndDelete: true, Retention: 1, TombstoneRetention: 1}, all, Limits{}},
 		"chosen size":        {config{RetentionBytes: memoryLimit}, config{RetentionBytes: 1 << 30}, Limits{}},
 		"no limits":          {config{CompactAndDelete: true}, config{Retention: -1, RetentionBytes: -1, TombstoneRetention: -1}, Limits{}},
+		"no size limit":      {config{}, config{RetentionBytes: -1}, Limits{}},
 		"marked values":      {config{}, config{}.WithDefaults(1, true), Limits{}},
 	} {
 		require.Equal(t, tt.want, tt.stored.WithDefaults(1, true).EndedHolds(tt.change), name)

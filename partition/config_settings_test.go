@@ -63,7 +63,7 @@ func TestEveryTopicSettingIsStoredInRecordOfItsLevel(t *testing.T) {
 
 func TestTopicSettingsAreValidatedAtTheirBoundaries(t *testing.T) {
 	const ms = int64(time.Millisecond)
-	validOptional, invalidOptional := []int64{-1, 0, ms, math.MaxInt64}, []int64{-2, 1, ms - 1}
+	validOptional, invalidOptional := []int64{-1, 0, ms, math.MaxInt64}, []int64{-3, 1, ms - 1}
 	base := TopicConfig{Name: "rides", MinISR: 1}.WithDefaults(3, false)
 	for _, tt := range []struct {
 		field          string
@@ -73,8 +73,8 @@ func TestTopicSettingsAreValidatedAtTheirBoundaries(t *testing.T) {
 		{"Partitions", []int64{1, 10_000}, []int64{-1, 0, 10_001}, "it may be 1 to 10000"},
 		{"Replicas", []int64{1, 64}, []int64{-1, 0, 65}, "it may be 1 to 64"},
 		{"MinISR", []int64{1, 3}, []int64{-1, 0, 4}, "it may be 1 to Replicas, which is 3"},
-		{"Retention", []int64{-1, ms}, []int64{-2, 0, ms - 1}, "it may be 1ms or more, or -1 for ever"},
-		{"RetentionBytes", []int64{-1, 1}, []int64{-2, 0}, "it may be 1 or more, or -1 for no limit"},
+		{"Retention", []int64{-1, ms}, []int64{-3, 0, ms - 1}, "it may be 1ms or more, or -1 for ever"},
+		{"RetentionBytes", []int64{-1, 1}, []int64{-3, 0}, "it may be 1 or more, or -1 for no limit"},
 		{"SegmentBytes", []int64{1024, 1 << 30}, []int64{-1, 0, 1023, 1<<30 + 1}, "it may be 1024 to 1073741824"},
 		{"MaxBatchBytes", []int64{256, 64 << 20}, []int64{-1, 0, 255, 64<<20 + 1}, "it may be 256 to 67108864"},
 		{"Durability", []int64{0, 2}, []int64{3}, "has no level 3"},

@@ -66,7 +66,7 @@ func TestTopicConfigValidateRejectsInvalidFields(t *testing.T) {
 		{"MinISR above the replicas", func(c *TopicConfig) { c.MinISR = 4 }, "MinISR is 4; it may be 1 to Replicas, which is 3"},
 		{"negative retention", func(c *TopicConfig) { c.Retention = -time.Second }, "Retention is -1s"},
 		{"retention below a millisecond", func(c *TopicConfig) { c.Retention = 7 }, "Retention is 7ns"},
-		{"negative RetentionBytes", func(c *TopicConfig) { c.RetentionBytes = -2 }, "RetentionBytes is -2"},
+		{"negative RetentionBytes", func(c *TopicConfig) { c.RetentionBytes = -3 }, "RetentionBytes is -3"},
 		{"a tiny segment", func(c *TopicConfig) { c.SegmentBytes = 1023 }, "SegmentBytes is 1023"},
 		{"a segment too large for the index", func(c *TopicConfig) { c.SegmentBytes = 1<<30 + 1 }, "SegmentBytes is 1073741825"},
 		{"a tiny batch", func(c *TopicConfig) { c.MaxBatchBytes = -1 }, "MaxBatchBytes is -1"},

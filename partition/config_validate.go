@@ -8,6 +8,9 @@ import (
 // Validate checks a configuration whose defaults have been applied. It reports all problems in one
 // error, which matches [InvalidTopic].
 func (c TopicConfig) Validate() error {
+	if err := c.CheckNoUseDefault(); err != nil {
+		return err
+	}
 	var errs []error
 	report := func(err error) {
 		if err != nil {

@@ -58,7 +58,7 @@ func (a *App) applySafeChanges(ctx context.Context, stored partition.Topic, decl
 		err := a.applyChange(limited, stored, c, plan)
 		if _, postponed := errors.AsType[*cluster.PostponedError](err); postponed {
 			a.logger.Warn("topic setting postponed", "topic", declared.Name, "setting", c.Field, "value", c.Value, "reason", err,
-				"remedy", "none, because the App tries again; `samsa topic alter` makes the change at once")
+				"remedy", "none, because the App tries again")
 			a.retryPostponed(ctx, declared)
 		} else if err != nil {
 			a.warnOfKeptSetting(stored, c, err.Error())

@@ -163,7 +163,7 @@ func (c *invocation) checkDeletions(info samsa.GroupInfo, deletions []samsa.Posi
 	}
 	for _, m := range info.Members {
 		if i := slices.IndexFunc(m.Assigned, func(tp samsa.TopicPartition) bool { return deleted[tp] }); i >= 0 {
-			return fmt.Errorf("group %q: %w; close its members first: %s reads %s", info.Name, samsa.ErrGroupNotEmpty, m.ID, m.Assigned[i].Topic)
+			return fmt.Errorf("group %q: %w; %s reads %s, so remove that topic from its members, or close them", info.Name, samsa.ErrGroupNotEmpty, m.ID, m.Assigned[i].Topic)
 		}
 	}
 	waiting := 0

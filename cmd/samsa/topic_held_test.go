@@ -39,10 +39,12 @@ func TestTopicShowAndAlterTellADefaultFromTheSameValue(t *testing.T) {
 		require.NotContains(t, defaults, " -retention")
 		require.Regexp(t, `(?s)\nretention +7d \(default\)\n.*tombstone-retention +1d \(default\)\n`, defaults)
 
+		cli.requireExit(0, "warning: topic a has the default limit", "topic create a -retention 7d")
 		cli.mustRun("topic alter a -yes -retention 7d -retention-bytes 1GB -tombstone-retention 1d")
 		chosen := cli.onTerminal().mustRun("topic show a")
 		require.Contains(t, chosen, " -retention 168h0m0s")
-		require.NotContains(t, chosen, "(default)")
+		require.NotContains(t, chosen, "d (default)")
+		require.Contains(t, chosen, "murmur2 (default)")
 
 		cli.requireExit(2, "-retention default? Add -yes", "topic alter a -retention default")
 		cli.requireExit(2, "give a positive value", "topic alter a -retention -2ns")

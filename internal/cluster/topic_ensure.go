@@ -31,16 +31,30 @@ func (ta TopicAdmin) Ensure(ctx context.Context, cfg partition.TopicConfig) erro
 	}
 	t, _ := ta.router.visibleTopic(cfg.Name)
 	for _, c := range ta.Plan(t, cfg, topics.PlanRaises) {
-		if err := ta.raiseLimit(ctx, t, c); err != nil {
+		if postponed, err := ta.raiseLimit(ctx, t, c); err != nil {
 			return err
+		} else if postponed { // the warning below would advise AlterTopic, which deletes the held records
+			cfg = withoutLimit(cfg, c.Field)
 		}
 	}
 	ta.warnOfDifferences(cfg)
 	return nil
 }
 
+func withoutLimit(cfg partition.TopicConfig, field string) partition.TopicConfig {
+	switch field {
+	case "Retention":
+		cfg.Retention = 0
+	case "RetentionBytes":
+		cfg.RetentionBytes = 0
+	case "TombstoneRetention":
+		cfg.TombstoneRetention = 0
+	}
+	return cfg
+}
+
 // raiseLimit applies a change. Unless it keeps records, only the end of ctx is an error.
-func (ta TopicAdmin) raiseLimit(ctx context.Context, t partition.Topic, c topics.Change) error {
+func (ta TopicAdmin) raiseLimit(ctx context.Context, t partition.Topic, c topics.Change) (postponed bool, _ error) {
 	limited, required := ctx, c.KeepsRecords(t.Config)
 	if !required {
 		var cancel context.CancelFunc
@@ -51,20 +65,20 @@ func (ta TopicAdmin) raiseLimit(ctx context.Context, t partition.Topic, c topics
 	if changed {
 		ta.router.Logger.Info("topic setting changed", "topic", c.Settings.Name, "setting", c.Field, "value", c.Value)
 	}
-	_, postponed := errors.AsType[*PostponedError](err)
+	_, postponed = errors.AsType[*PostponedError](err)
 	switch {
 	case err == nil:
 	case postponed && ctx.Err() != nil:
-		return notRaisedError(c, context.Cause(ctx))
+		return false, notRaisedError(c, context.Cause(ctx))
 	case postponed:
 		ta.router.Logger.Warn("topic setting postponed", "topic", c.Settings.Name, "setting", c.Field, "value", c.Value, "reason", err,
-			"remedy", "call EnsureTopic again later, or use `samsa topic alter`")
+			"remedy", "call EnsureTopic again later")
 	case required || ctx.Err() != nil:
-		return notRaisedError(c, err)
+		return false, notRaisedError(c, err)
 	default:
 		ta.router.Logger.Warn("topic setting not raised", "topic", c.Settings.Name, "setting", c.Field, "error", err)
 	}
-	return nil
+	return postponed, nil
 }
 
 func notRaisedError(c topics.Change, cause error) error {
@@ -113,6 +127,9 @@ func (ta TopicAdmin) CreateIfAbsent(ctx context.Context, cfg partition.TopicConf
 
 // createIfAbsent also reports whether it has found a topic, whose configuration may differ from cfg.
 func (ta TopicAdmin) createIfAbsent(ctx context.Context, cfg partition.TopicConfig) (existed bool, err error) {
+	if err := cfg.CheckNoUseDefault(); err != nil {
+		return false, WrapError(fmt.Sprintf("create topic %q", cfg.Name), err)
+	}
 	for {
 		_, existed, err = ta.lookUpBeforeCreate(ctx, cfg.Name)
 		switch {

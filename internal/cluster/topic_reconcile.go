@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,18 +39,15 @@ func (ta TopicAdmin) Plan(t partition.Topic, declared partition.TopicConfig, pla
 
 // Apply makes an automatic change to t, provided that plan still allows it for the topic's current settings.
 // If the metadata level cannot store the choice, it changes only the value, and returns a [*PostponedError].
-func (ta TopicAdmin) Apply(ctx context.Context, t partition.Topic, change partition.TopicConfig, plan Planner) (changed bool, _ error) {
+func (ta TopicAdmin) Apply(ctx context.Context, t partition.Topic, change partition.TopicConfig, plan Planner) (changed bool, err error) {
 	levelErr := ta.CheckChoicesStorable(ctx, t.Config, change)
 	if levelErr == nil {
 		return ta.compareAndSet(ctx, t, change, plan)
 	}
 	if !t.Config.Matches(change) {
-		var err error
-		if changed, err = ta.compareAndSet(ctx, t, change.WithoutChoices(), plan); err != nil {
-			return false, err
-		}
+		changed, err = ta.compareAndSet(ctx, t, change.WithoutChoices(), plan)
 	}
-	return changed, &PostponedError{levelErr.Error()}
+	return changed, cmp.Or[error](err, &PostponedError{levelErr.Error()})
 }
 
 func (ta TopicAdmin) compareAndSet(ctx context.Context, t partition.Topic, change partition.TopicConfig, plan Planner) (changed bool, err error) {

@@ -22,7 +22,7 @@ func (ta TopicAdmin) warnSuspiciousSettings(requested partition.TopicConfig) {
 		toDelete  = "set CompactAndDelete to apply retention to a compacted topic"
 		toCompact = "set Compact"
 	)
-	if ended := actual.EndedHolds(requested); ended != (partition.Limits{}) && ta.holdsRecords(topic) {
+	if ta.LacksChosenLimit(requested) {
 		ta.router.Logger.Warn("topic has the default limit, which waits for handlers, and not the chosen one", "topic", actual.Name,
 			"remedy", "set it with `samsa topic alter`, after `samsa upgrade finalize` if an upgrade is pending")
 	}
@@ -66,4 +66,12 @@ func (ta TopicAdmin) WarnRepartitioned(before partition.TopicConfig, total int) 
 			"topic", before.Name, "from", before.Partitions, "to", total,
 			"remedy", "copy the records to a new topic, or send a tombstone to each moved key's old partition with the Manual partitioner")
 	}
+}
+
+// LacksChosenLimit reports whether a topic has a limit of requested only as its default, which waits for handlers.
+func (ta TopicAdmin) LacksChosenLimit(requested partition.TopicConfig) bool {
+	t, _ := ta.router.visibleTopic(requested.Name)
+	ended := t.Config.EndedHolds(requested)
+	asked := partition.TopicConfig{Name: requested.Name, Retention: ended.Retention, RetentionBytes: ended.RetentionBytes, TombstoneRetention: ended.TombstoneRetention}
+	return ended != (partition.Limits{}) && t.Config.Matches(asked) && ta.holdsRecords(t)
 }

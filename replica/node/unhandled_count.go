@@ -36,18 +36,16 @@ func (r *Replica) countHeld(ctx context.Context, limits partition.Limits) partit
 	if limits.TombstoneRetention > 0 {
 		end = r.StableOffset()
 	}
-	start := r.Log.FirstUndeletedOffset()
-	if end <= start || r.env.groups.poll == nil {
+	if end <= r.Log.FirstUndeletedOffset() || r.env.groups.poll == nil {
 		return partition.CountHeldResponse{}
 	}
 	need := newHoldRound(0).firstNeed(r, end)
 	if need.err != nil { // it may name a group that the client must not see; the broker has logged it
 		return partition.CountHeldResponse{Problem: "a group's coordinator is unavailable"}
 	}
-	first := max(need.offset, start)
-	tombstones, err := r.Log.CountExpiringTombstones(ctx, max(first, deletedBelow), end)
+	tombstones, err := r.Log.CountExpiringTombstones(ctx, max(need.offset, deletedBelow), end)
 	if err != nil {
 		return partition.CountHeldResponse{Problem: err.Error()}
 	}
-	return partition.CountHeldResponse{Records: int64(max(deletedBelow-first, 0)) + tombstones, Group: need.group}
+	return partition.CountHeldResponse{Records: int64(max(deletedBelow-need.offset, 0)) + tombstones, Group: need.group}
 }

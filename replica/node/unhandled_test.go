@@ -25,6 +25,7 @@ import (
 // segment. One group stands at the same offset in all of them.
 type holdFixture struct {
 	t        *testing.T
+	cluster  *testCluster
 	node     *Node
 	ids      []partition.ID
 	warnings *warningCounter
@@ -59,7 +60,7 @@ func withHolds(t *testing.T, partitions int, test func(*holdFixture)) {
 			cfg.HeartbeatInterval = time.Hour // so that days pass quickly
 			cfg.SessionTimeout = 3 * time.Hour
 		})
-		f := &holdFixture{t: t, warnings: warnings}
+		f := &holdFixture{t: t, cluster: c, warnings: warnings}
 		require.NoError(t, c.stopBroker(1)) // the groups must be attached before the node runs
 		var err error
 		f.node, err = Open(context.Background(), c.brokerConfig(1))
@@ -97,6 +98,16 @@ func (f *holdFixture) positions(context.Context, func(partition.ID) (log.Offset,
 		all.Unhandled[id] = group.Position{Group: "mail", Offset: f.offset}
 	}
 	return all, f.err
+}
+
+// pollsDuring sleeps, and returns the number of polls since its previous call.
+func (f *holdFixture) pollsDuring(d time.Duration) int {
+	time.Sleep(d)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n := f.polls
+	f.polls = 0
+	return n
 }
 
 // firstUnhandled asks for the first partition, and checks whether that takes a poll.
@@ -233,14 +244,7 @@ func TestHoldRoundReusesASlowPollForLonger(t *testing.T) {
 
 func TestHoldsCostAnIdleBrokerOnePollPerHour(t *testing.T) {
 	withHolds(t, 3, func(f *holdFixture) {
-		polls := func(d time.Duration) int {
-			time.Sleep(d)
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			n := f.polls
-			f.polls = 0
-			return n
-		}
+		polls := f.pollsDuring
 		require.Zero(f.t, polls(7*24*time.Hour-time.Hour), "nothing has expired")
 		polls(24 * time.Hour)
 		require.InDelta(f.t, 10, polls(10*time.Hour), 1)

@@ -94,8 +94,9 @@ var areas = []area{
 			"replica/node/unhandled_count.go", "replica/node/unhandled_tombstones.go",
 		},
 		tests: []string{
-			"partition -test.run=Choice|Default|Limits|Holds", "replica/node -test.run=Held|Hold", "replica/control -test.run=Choice|Chosen",
-			"internal/test/storage -test.run=Tombstone|Automatic|Declared|Postponed", "internal/test/scenario -test.run=Chosen|Choice|Default|Raise",
+			"partition -test.run=Choice|Default|Holds", "replica/node -test.run=Held|Hold",
+			"internal/test/storage -test.run=Tombstone|EnsureTopic|Postponed|UseDefault|Apply|CountHeld",
+			"internal/test/scenario -test.run=EnsureTopic|SevenDays|HeldRecords", "transport/kafka/remote -test.run=ApplyOnKafka",
 		},
 	},
 	{

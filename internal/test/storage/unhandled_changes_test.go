@@ -7,6 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service"
 )
 
@@ -67,6 +70,8 @@ func TestUseDefaultMakesALimitWaitForHandlersAgain(t *testing.T) {
 		require.False(f, f.config(invoices).HasDefaultRetention())
 
 		reset := samsa.TopicConfig{Name: "invoices", Retention: samsa.UseDefault, RetentionBytes: samsa.UseDefault, TombstoneRetention: samsa.UseDefault}
+		require.ErrorContains(f, f.client.EnsureTopic(f.Context(), reset), "UseDefault is only for Client.AlterTopic")
+		require.ErrorContains(f, f.client.CreateTopic(f.Context(), samsa.TopicConfig{Name: "new", Retention: samsa.UseDefault}), "UseDefault is only")
 		invalid := reset
 		invalid.Partitions = 9
 		require.ErrorIs(f, f.client.AlterTopic(f.Context(), invalid), samsa.ErrInvalidTopic)
@@ -79,5 +84,33 @@ func TestUseDefaultMakesALimitWaitForHandlersAgain(t *testing.T) {
 		require.Equal(f, defaults, f.config(invoices))
 		time.Sleep(9 * day)
 		require.Equal(f, 2, f.stored(invoices))
+	})
+}
+
+func TestCountHeldNamesTheGroupOfThePartitionWithMostRecords(t *testing.T) {
+	runUnhandled(t, 1, func(f *unhandledFixture) {
+		topic := invoices.With(samsa.TopicConfig{Partitions: 3})
+		f.runBriefly(f.mail(topic))
+		f.runBriefly(func(app *service.App) { service.Handle(app, "audit", topic, f.handle) })
+		producer, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+		require.NoError(f, err)
+		defer producer.Close()
+		for _, p := range []samsa.PartitionID{0, 0, 1, 1, 2} {
+			_, err := producer.Send(f.Context(), samsa.Record{Topic: "invoices", Partition: p})
+			require.NoError(f, err)
+		}
+		time.Sleep(2 * time.Hour)
+		countAfter := func(group string, p samsa.PartitionID, offset samsa.Offset) string {
+			position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "invoices", Partition: p}, Offset: offset}
+			require.NoError(f, f.client.Group(group).Commit(f.Context(), position))
+			router := unexported.Router(f.client)
+			stored, _ := router.View.Topic("invoices")
+			held, err := router.TopicAdmin().CountHeld(f.Context(), stored, partition.Limits{Retention: time.Hour})
+			require.NoError(f, err)
+			return held.String()
+		}
+		require.Equal(f, `up to 5 records that group "mail" has not handled`, countAfter("audit", 0, 2))
+		require.Equal(f, `up to 4 records that group "audit" has not handled`, countAfter("mail", 0, 1))
+		require.Equal(f, "1 record that a group has not handled", cluster.HeldRecords{Records: 1}.String())
 	})
 }
