@@ -254,8 +254,8 @@ func (p *compactionPass) finish(end Offset) error {
 		horizon = min(horizon, p.bounds.nextDeleteHorizon) // the pass has kept expired tombstones too
 		p.result.More = horizon <= p.now
 	}
-	if held := p.total.held; held.bytes > 0 { // so that they are removed after a restart too
-		horizon = min(horizon, held.horizon)
+	if p.total.held.bytes > 0 { // so that they are removed after a restart too
+		horizon = p.now
 	}
 	p.setResult(compactedBelow)
 	if err := p.saveProgress(compactedBelow, horizon); err != nil {

@@ -10,19 +10,16 @@ import (
 
 // heldTombstones describes expired tombstones that [CompactConfig].NeededFrom keeps.
 type heldTombstones struct {
-	bytes   int64  // 0 if there are none
-	from    Offset // of the first
-	horizon int64  // the earliest of their delete horizons
+	bytes int64  // 0 if there are none
+	from  Offset // of the first
 }
 
+// add includes o, which must follow h in the log.
 func (h *heldTombstones) add(o heldTombstones) {
-	switch {
-	case o.bytes == 0:
-	case h.bytes == 0:
-		*h = o
-	default:
-		*h = heldTombstones{bytes: h.bytes + o.bytes, from: min(h.from, o.from), horizon: min(h.horizon, o.horizon)}
+	if h.bytes == 0 {
+		h.from = o.from
 	}
+	h.bytes += o.bytes
 }
 
 // lazyNeededFrom returns a function that calls NeededFrom on its first use.

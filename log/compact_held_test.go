@@ -15,6 +15,8 @@ type heldLog struct {
 	*keyedLog
 	needed log.Offset
 	calls  int
+
+	minFreed float64
 }
 
 func newHeldLog(t *testing.T, fs log.FS) *heldLog {
@@ -31,7 +33,7 @@ func newHeldLog(t *testing.T, fs log.FS) *heldLog {
 }
 
 func (h *heldLog) pass(now int64) log.Compaction {
-	done, err := h.compact(now, log.CompactConfig{TombstoneAge: time.Second, NeededFrom: func(upTo log.Offset) log.Offset {
+	done, err := h.compact(now, log.CompactConfig{TombstoneAge: time.Second, MinFreed: h.minFreed, NeededFrom: func(upTo log.Offset) log.Offset {
 		h.calls++
 		return min(h.needed, upTo)
 	}})
@@ -80,6 +82,20 @@ func TestCompactCountsTombstonesThatExpireDuringAHold(t *testing.T) {
 	require.False(t, h.pass(20_999).Ran)
 	require.Greater(t, h.pass(21_000).HeldBytes, before)
 	require.Equal(t, "abcd", h.keys())
+}
+
+func TestCompactForgetsAHoldAfterAPassThatDefersASegment(t *testing.T) {
+	h := newHeldLog(t, log.NewMemFS())
+	require.Positive(t, h.pass(11_000).HeldBytes)
+	for _, key := range "defghijklmnopqrstuvwxyzd" {
+		h.appendRecord(string(key), "x")
+	}
+	require.NoError(t, h.Roll())
+	h.needed = 6
+	h.minFreed = 0.5
+	require.EqualValues(t, 3, h.pass(12_000).Tombstones)
+	h.needed = 0
+	require.Zero(t, h.pass(13_000).HeldBytes)
 }
 
 func TestHeldTombstonesStayAndGoAfterARestart(t *testing.T) {
@@ -131,4 +147,10 @@ func TestCountExpiringTombstonesOmitsValuesAndNewTombstones(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, count, "from %d", from)
 	}
+	count, err := k.CountExpiringTombstones(t.Context(), 0, k.End()+1)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, count, "the range may have no batch at its end")
+	require.NoError(t, k.Close())
+	_, err = k.CountExpiringTombstones(t.Context(), 0, 1)
+	require.Error(t, err)
 }

@@ -323,7 +323,7 @@ func (r *batchCompactor) filterBatch(b Batch, records []byte) (filteredRecords, 
 		case h.tombstone && r.keepTombstones:
 		case h.tombstone && expired && r.isOnlyRecordOfKey(h):
 			if h.offset >= r.holdFrom {
-				r.stats.held.add(heldTombstones{from: h.offset, bytes: int64(h.endPos - h.startPos), horizon: b.BaseTimestamp()})
+				r.stats.held.add(heldTombstones{from: h.offset, bytes: int64(h.endPos - h.startPos)})
 				break
 			}
 			drop = true

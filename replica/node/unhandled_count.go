@@ -26,9 +26,7 @@ func (n *Node) HandleCountHeld(ctx context.Context, req partition.CountHeldReque
 }
 
 func (r *Replica) countHeld(ctx context.Context, limits partition.Limits) partition.CountHeldResponse {
-	now := time.Now()
-	r.TrackRecordStorageTimes(now) // the first round of retention may be yet to come
-	deletedBelow, err := r.EndOfRecordsBeyond(now, limits)
+	deletedBelow, err := r.EndOfRecordsBeyond(time.Now(), limits)
 	if err != nil {
 		return partition.CountHeldResponse{Problem: err.Error()}
 	}

@@ -63,16 +63,6 @@ func TestCountHeldNeedsTheGroupsOnlyIfRecordsAreBeyondTheLimits(t *testing.T) {
 	})
 }
 
-func TestCountHeldIncludesRecordsThatRetentionHasYetToSee(t *testing.T) {
-	withHolds(t, 1, func(f *holdFixture) {
-		time.Sleep(2 * time.Hour)
-		f.produce(f.ids[0])
-		f.countHeld(partition.Limits{Retention: time.Hour})
-		time.Sleep(time.Second)
-		require.EqualValues(f.t, 8, f.countHeld(partition.Limits{Retention: time.Millisecond}).Records)
-	})
-}
-
 func TestCountHeldFailsIfTheLeaderResignsMeanwhile(t *testing.T) {
 	withHolds(t, 1, func(f *holdFixture) {
 		time.Sleep(2 * time.Hour)
