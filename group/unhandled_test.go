@@ -60,7 +60,7 @@ func TestFirstUnhandledCoversTheInputsAndOffsetsOfHandlers(t *testing.T) {
 	}{
 		"running":                {Info{Members: reads("a", "mail.again", "missing"), Commits: both[:1]}, "a/0=5 a/1=-1"},
 		"former input":           {Info{Members: reads("a", "mail.again"), Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
-		"during a deploy":        {Info{Members: append(reads("a", "mail.again"), reads("b", "mail.again")...), Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
+		"during a deploy":        {Info{Members: append(reads("a", "mail.again"), reads("b", "mail.again")...), Commits: both[:1]}, "a/0=5 a/1=-1 b/0=-1 b/1=-1"},
 		"stopped":                {Info{Subscription: []string{"b", "mail.again"}, Commits: both}, "a/0=5 a/1=-1 b/0=7 b/1=-1"},
 		"without commits":        {Info{Subscription: []string{"b", "mail.again"}}, "b/0=-1 b/1=-1"},
 		"pattern":                {Info{Subscription: []string{"b*", "a", "mail.again"}}, "a/0=-1 a/1=-1 b/0=-1 b/1=-1"},

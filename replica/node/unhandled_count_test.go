@@ -91,3 +91,10 @@ func TestCountHeldWaitsUntilANewLeaderKnowsItsCommittedRecords(t *testing.T) {
 		require.Equal(t, partition.NotAvailable, c.leaderNode(id).HandleCountHeld(t.Context(), partition.CountHeldRequest{ID: id}).Code)
 	})
 }
+
+func TestGroupThatHasCaughtUpNeedsNoRecheck(t *testing.T) {
+	withHolds(t, 1, func(f *holdFixture) {
+		f.standAt(6, nil)
+		require.Equal(f.t, need{offset: 6}, newHoldRound(0).firstNeed(f.node.replica(f.ids[0]), 6))
+	})
+}

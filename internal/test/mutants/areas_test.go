@@ -85,7 +85,7 @@ var areas = []area{
 		critical: []string{
 			"group/unhandled.go", "internal/cluster/slowest_positions.go", "replica/node/group_positions.go", "replica/node/unhandled.go",
 		},
-		tests: []string{"group -test.run=Unhandled", "replica/node -test.run=Hold", "internal/test/storage"},
+		tests: []string{"group -test.run=Unhandled", "replica/node -test.run=Hold|Held|CaughtUp", "internal/test/storage"},
 	},
 	{
 		name: "choices",
