@@ -94,6 +94,7 @@ func queryLeader(f *fixture) {
 	f.expect(call(f, protocol.LookUpKeys, keylookup.Request{ID: f.table, Keys: [][]byte{[]byte("key")}}).Records[0])
 	f.expect(call(f, protocol.ReadKeyHistory, keyhistory.Request{ID: f.history, Key: []byte("key"), Until: 1}).Records)
 	call(f, protocol.Repair, repair.Request{ID: f.table}, nil)
+	call(f, protocol.CountHeld, partition.CountHeldRequest{ID: f.id, Limits: partition.Limits{Retention: 365 * 24 * time.Hour}})
 }
 
 func deleteBefore(f *fixture) {

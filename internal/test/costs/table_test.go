@@ -166,6 +166,7 @@ var samsaRows = []row{
 	{"samsa.ReadKeyHistory", queryLeader, nil},
 	{"samsa.FindCommittedEnd", abortTransaction, nil},
 	{"samsa.Repair that lists damage", queryLeader, nil},
+	{"samsa.CountHeld without expired records", queryLeader, nil},
 	{"samsa.DeleteBefore", deleteBefore, exemptions{transactions: savesProducers}},
 
 	{"samsa.GroupHeartbeat", samsaMember, nil},
