@@ -43,5 +43,5 @@ func TestKafkaMetadataConvertsToSamsaMetadata(t *testing.T) {
 	require.Equal(t, partition.TopicConfig{
 		Name: "fares", Partitions: 1, Replicas: 3, MinISR: 2, Retention: -1, RetentionBytes: -1, SegmentBytes: 1 << 30, MaxBatchBytes: 1 << 20,
 		Compact: true, CompactAndDelete: true, Durability: partition.Replicated, KeyHash: partition.Murmur2,
-	}, fares.Config)
+	}.WithoutChoices(), fares.Config)
 }

@@ -53,7 +53,7 @@ func TestUnreadableConfigsAreReportedAsZero(t *testing.T) {
 		require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "fares", Partitions: 3}), samsa.ErrTopicExists)
 		info, err := client.Topic("fares").Info(ctx)
 		require.NoError(t, err)
-		require.Equal(t, samsa.TopicConfig{Name: "fares", Partitions: 2, Replicas: 1, Durability: samsa.Unsynced, KeyHash: samsa.Murmur2}, info.Config)
+		require.Equal(t, samsa.TopicConfig{Name: "fares", Partitions: 2, Replicas: 1, Durability: samsa.Unsynced, KeyHash: samsa.Murmur2}.WithoutChoices(), info.Config)
 		sendValues(ctx, t, client, "fares", strings.Repeat("a", 1<<20)) // exceeds Kafka's default limit, but not the topic's
 
 		cfg.Retention = 7 * 24 * time.Hour // Kafka's default, which the topic must not be assumed to have
