@@ -18,6 +18,9 @@ var _ = cluster.RegisterRoot(cluster.RootFuncs{
 	NewConsumer: func(c, cfg any, internals cluster.ConsumerInternals) (any, error) {
 		return c.(*Client).newConsumer(cfg.(ConsumerConfig), internals)
 	},
+	NewProducerFor: func(c any, purpose partition.Purpose) (any, error) {
+		return c.(*Client).newProducer(ProducerConfig{}, purpose)
+	},
 	MaxTransactionBytes: func(t any) int { return t.(*Transactor).inner.MaxBytes() },
 	NewMemberTransactor: func(c, cfg any) (any, error) {
 		return c.(*Client).newMemberTransactor(cfg.(TransactorConfig))

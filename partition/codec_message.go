@@ -33,6 +33,7 @@ func (m *ProduceRequest) Encode(w *wire.Writer) {
 	encodeInt64Field(w, 3, int64(m.ProducerIssuedAt))
 	encodeFlagField(w, 4, m.DeferJoin)
 	encodeFlagField(w, 5, m.NewWork)
+	encodeInt64Field(w, 6, int64(m.Purpose))
 }
 
 // NewProducerAge is the greatest age of a producer whose [ProduceRequest] has ProducerIssuedAt.
@@ -63,6 +64,8 @@ func DecodeProduceRequest(b []byte) (ProduceRequest, error) {
 			m.DeferJoin = r.Bool()
 		case 5:
 			m.NewWork = r.Bool()
+		case 6:
+			m.Purpose = Purpose(r.Int64())
 		}
 	})
 	return m, err

@@ -36,6 +36,8 @@ type (
 		// NewWork means that the transaction consumes no records. A broker that is short of space refuses
 		// it as early as a batch outside of transactions.
 		NewWork bool
+		// Purpose counts only in the command topic of a scheduler.
+		Purpose Purpose
 
 		// MayResume lets the batch have any sequence if the log may have forgotten its producer, or is
 		// younger than it. Only Kafka's clients need that. ProducerIssuedAt is the metadata offset at
@@ -322,6 +324,18 @@ func (m *InfoResponse) Held(id BrokerID) log.Offset {
 	}
 	return m.Followers[i].Held
 }
+
+// A Purpose says what the commands in a batch are for. A broker that is short of space still accepts
+// those that start no job.
+type Purpose uint8
+
+// The purposes of a batch.
+const (
+	ForWork     Purpose = iota // any batch
+	ForJobQuery                // queries for the status of jobs
+	ForJobEnd                  // cancellations, and reports of jobs that have ended
+	PurposeCount
+)
 
 // Acks selects when the leader acknowledges a write, like Kafka's acks setting.
 type Acks int8

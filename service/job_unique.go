@@ -63,15 +63,15 @@ func (t Topic[T]) UniqueUntilHandled(group string) Topic[T] {
 // such job, or it has ended more than [Topic.IDWindow] ago or without a report, the error matches [ErrUnknownJob].
 //
 // Any App may call it, with the grant [samsa.MaySchedule]. It costs as much as the Send of a job, whatever the backlog. If the
-// topic lacks [Topic.UniqueUntilHandled], the error matches [samsa.ErrUnsupported]. In a handler, it does not see
-// the jobs of the running call.
+// topic lacks [Topic.UniqueUntilHandled], the error matches [samsa.ErrUnsupported]. So it does in a handler for an ID
+// that the running call has sent, because that job is stored only after the call.
 func (t Topic[T]) Status(ctx context.Context, a *App, id string) (JobStatus, error) {
 	return a.queryJob(ctx, t.declaration(), id, "get the status of", (*scheduler.Service).Status)
 }
 
-// Wait is like [Topic.Status], but waits until the job is done, dead or canceled, or ctx ends. It outlasts outages. If
-// [Replace] takes the ID meanwhile, Wait follows the new job. A Send after Wait has returned is accepted, unless another
-// one comes first. Waiting calls share one request.
+// Wait is like [Topic.Status], but waits until the job is done, dead or canceled, or ctx ends. It outlasts outages, and
+// never returns the outcome of a later job with the ID, unless that has taken the ID with [Replace]. A Send after Wait has returned is accepted,
+// unless another one comes first. Waiting calls share one request.
 func (t Topic[T]) Wait(ctx context.Context, a *App, id string) (JobStatus, error) {
 	return a.queryJob(ctx, t.declaration(), id, "wait for", (*scheduler.Service).Wait)
 }

@@ -17,6 +17,7 @@ type RootFuncs struct {
 	Consumer           func(consumer any) *consume.Consumer
 	Table              func(table any) TableInternals
 	NewConsumer        func(client, cfg any, internals ConsumerInternals) (consumer any, _ error)
+	NewProducerFor     func(client any, purpose partition.Purpose) (producer any, _ error)
 	SetRecordTopicID   func(record any, id partition.UUID)
 	ValidateRecord     func(ctx context.Context, producer, record any) error
 	SendBounded        func(ctx context.Context, producer, record any, done func(error))

@@ -18,6 +18,7 @@ import (
 // A ProducerRouter is the Router of one producer. It knows which partitions that producer waits for.
 type ProducerRouter struct {
 	*Router
+	Purpose partition.Purpose // of the batches that Produce sends
 
 	senders   map[partition.BrokerID]*leaderSender // owned by the producer's dispatcher
 	collected []*sharedRequest                     // since the last call of SendRequests; also owned by it
@@ -37,6 +38,7 @@ func (r *Router) ForProducer() *ProducerRouter {
 
 // Produce implements [produce.Cluster].
 func (r *ProducerRouter) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error) {
+	req.Purpose = r.Purpose
 	r.noteRequest(req.ID)
 	resp, err := r.Router.Produce(ctx, req, batch)
 	if err == nil {

@@ -46,6 +46,12 @@ func NewHandlerConsumer(c *samsa.Client, cfg samsa.ConsumerConfig, internals clu
 	return consumer.(*samsa.Consumer), err
 }
 
+// NewProducerFor returns a producer with the default settings, whose requests state a purpose.
+func NewProducerFor(c *samsa.Client, purpose partition.Purpose) (*samsa.Producer, error) {
+	producer, err := cluster.Root.NewProducerFor(c, purpose)
+	return producer.(*samsa.Producer), err
+}
+
 // MaxTransactionBytes returns the output for which the brokers have space in the next transaction of t.
 func MaxTransactionBytes(t *samsa.Transactor) int { return cluster.Root.MaxTransactionBytes(t) }
 

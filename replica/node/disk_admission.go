@@ -19,8 +19,10 @@ import (
 //
 //	new work                              when the handlers' space is reached, which is the margin of log.Space
 //	the waiting jobs of handlers          after an eighth of that space, if the wait topics have an eighth
-//	output for a scheduler or a process   after half, if its queue has a quarter, because its reader must write too
-//	both of these, in any case            after seven eighths, so that schedulers can deliver their due jobs
+//	queries for the status of jobs        after an eighth too, if the topics of the schedulers have an eighth
+//	output for a scheduler or a process,  after half, if its queue has a quarter, because its reader must write too
+//	and commands that end jobs
+//	all of these, in any case             after seven eighths, so that schedulers can deliver their due jobs
 //	other output, state, due jobs         when the space that is kept free is reached
 //	large batches in cron topics          after a sixteenth of that space
 //	dead letters                          after an eighth
@@ -86,7 +88,12 @@ func (h replicaCallbacks) ClaimSpace(p *local.Producer, b log.Batch) (claimed in
 		err = r.checkReservedSpace(b, 16)
 	case role == topics.JobTable:
 		claimed, err = r.claimSpace(p, b, -r.env.handlerSpaceBytes)
-	case (role == topics.JobCommands || role == topics.Inbox) && isOutput:
+	case role == topics.JobCommands && p.Purpose == partition.ForJobQuery:
+		claimed, err = r.claimHandlerSpace(p, b, 8)
+		if err != nil && r.hasUnusedShare(b, isSchedulerTopic, 8) {
+			err = nil // the output of handlers may have taken the space
+		}
+	case role == topics.JobCommands && (isOutput || p.Purpose == partition.ForJobEnd), role == topics.Inbox && isOutput:
 		claimed, err = r.claimHandlerSpace(p, b, 2)
 		if err != nil && r.hasUnusedShare(b, r.isInSameQueue, 4) {
 			err = nil // delivered jobs may have taken the space, and must pass through this topic to free it
@@ -155,6 +162,11 @@ func (r *Replica) isInSameQueue(topic string) bool {
 func isWaitTopic(name string) bool {
 	_, role := topics.ParseName(name)
 	return role == topics.Wait
+}
+
+func isSchedulerTopic(name string) bool {
+	_, role := topics.ParseName(name)
+	return role == topics.JobCommands || role == topics.JobTable
 }
 
 // undeletedBytes returns the size of the records that this broker has in the matching topics.

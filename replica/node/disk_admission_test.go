@@ -74,6 +74,8 @@ func TestClaimSpaceRefusesEachKindOfBatchAtItsLimit(t *testing.T) {
 		large     = local.Producer{Batch: newBatch(1, maxSlotBatchBytes)}
 		output    = local.Producer{Batch: transactionalBatch(7, 0, 0)}
 		published = local.Producer{Batch: output.Batch, NewWork: true}
+		query     = local.Producer{Batch: plain.Batch, Purpose: partition.ForJobQuery}
+		end       = local.Producer{Batch: plain.Batch, Purpose: partition.ForJobEnd}
 	)
 	type request struct {
 		name     string
@@ -89,10 +91,13 @@ func TestClaimSpaceRefusesEachKindOfBatchAtItsLimit(t *testing.T) {
 			{"without a value", tombstone, smallNewWorkLimit},
 			{"transaction without a consumer", published, smallNewWorkLimit},
 			{"output", output, 0},
+			{"query", query, smallNewWorkLimit},
+			{"end", end, smallNewWorkLimit},
 		}},
 		{partition.TopicConfig{Name: "sums", Compact: true}, []request{{"value", plain, smallNewWorkLimit}, {"barrier", tombstone, 0}, {"state", output, 0}}},
 		{partition.TopicConfig{Name: topics.JobCommandTopic("jobs")}, []request{{"command", plain, smallNewWorkLimit}, {"takeover", tombstone, 0}, {"output", output, smallShareLimit}}},
-		{partition.TopicConfig{Name: topics.InboxTopic("sum")}, []request{{"message", plain, smallNewWorkLimit}, {"input", output, smallShareLimit}}},
+		{partition.TopicConfig{Name: topics.JobCommandTopic("jobs")}, []request{{"query", query, smallShareLimit}, {"end", end, smallShareLimit}}},
+		{partition.TopicConfig{Name: topics.InboxTopic("sum")}, []request{{"end", end, smallNewWorkLimit}, {"message", plain, smallNewWorkLimit}, {"input", output, smallShareLimit}}},
 		{partition.TopicConfig{Name: topics.RequeueTopic("mail")}, []request{{"letter", published, smallNewWorkLimit}}},
 		{partition.TopicConfig{Name: topics.ControlTopic("mail")}, []request{{"request", plain, 0}}},
 		{partition.TopicConfig{Name: topics.WaitTopic("mail", "jobs")}, []request{{"job", plain, smallShareLimit}, {"end", tombstone, 0}}},
@@ -135,21 +140,26 @@ func TestClaimSpaceCountsRelatedTopicsTowardAShare(t *testing.T) {
 	var (
 		commands = topics.JobCommandTopic("jobs")
 		wait     = topics.WaitTopic("mail", "jobs")
-		output   = local.Producer{Batch: transactionalBatch(7, 0, 0)}
 	)
 	for _, test := range []struct {
 		name         string
+		purpose      partition.Purpose
 		topic, other string
 		otherBytes   int
 		limit        int64
 	}{
-		{"commands with a small table", commands, topics.JobTableTopic("jobs"), smallHandlerSpace/4 - 1, smallShareLimit},
-		{"commands with a large table", commands, topics.JobTableTopic("jobs"), smallHandlerSpace / 4, smallNewWorkLimit - smallHandlerSpace/2},
-		{"commands with the table of another topic", commands, topics.JobTableTopic("other"), smallHandlerSpace / 4, smallShareLimit},
-		{"inbox with a table", topics.InboxTopic("jobs"), topics.JobTableTopic("jobs"), smallHandlerSpace / 4, smallShareLimit},
-		{"waiting job with small wait topics", wait, topics.WaitTopic("other", "jobs"), smallHandlerSpace/8 - 1, smallShareLimit},
-		{"waiting job with large wait topics", wait, topics.WaitTopic("other", "jobs"), smallHandlerSpace / 8, smallNewWorkLimit - smallHandlerSpace/8},
-		{"waiting job with other topics", wait, "jobs", smallHandlerSpace / 8, smallShareLimit},
+		{"commands with a small table", partition.ForWork, commands, topics.JobTableTopic("jobs"), smallHandlerSpace/4 - 1, smallShareLimit},
+		{"commands with a large table", partition.ForWork, commands, topics.JobTableTopic("jobs"), smallHandlerSpace / 4, smallNewWorkLimit - smallHandlerSpace/2},
+		{"commands with the table of another topic", partition.ForWork, commands, topics.JobTableTopic("other"), smallHandlerSpace / 4, smallShareLimit},
+		{"inbox with a table", partition.ForWork, topics.InboxTopic("jobs"), topics.JobTableTopic("jobs"), smallHandlerSpace / 4, smallShareLimit},
+		{"waiting job with small wait topics", partition.ForWork, wait, topics.WaitTopic("other", "jobs"), smallHandlerSpace/8 - 1, smallShareLimit},
+		{"waiting job with large wait topics", partition.ForWork, wait, topics.WaitTopic("other", "jobs"), smallHandlerSpace / 8, smallNewWorkLimit - smallHandlerSpace/8},
+		{"waiting job with other topics", partition.ForWork, wait, "jobs", smallHandlerSpace / 8, smallShareLimit},
+		{"end with a large table", partition.ForJobEnd, commands, topics.JobTableTopic("jobs"), smallHandlerSpace / 4, smallNewWorkLimit - smallHandlerSpace/2},
+		{"query with small tables", partition.ForJobQuery, commands, topics.JobTableTopic("other"), smallHandlerSpace/8 - 1, smallShareLimit},
+		{"query with large tables", partition.ForJobQuery, commands, topics.JobTableTopic("other"), smallHandlerSpace / 8, smallNewWorkLimit - smallHandlerSpace/8},
+		{"query with other commands", partition.ForJobQuery, commands, topics.JobCommandTopic("other"), smallHandlerSpace / 8, smallNewWorkLimit - smallHandlerSpace/8},
+		{"query with other topics", partition.ForJobQuery, commands, "jobs", smallHandlerSpace / 8, smallShareLimit},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShortBroker(t)
@@ -160,8 +170,12 @@ func TestClaimSpaceCountsRelatedTopicsTowardAShare(t *testing.T) {
 				_, err := other.Log.Append(other.Role().Epoch, newBatch(1, bytes-overhead))
 				require.NoError(t, err)
 			}
-			require.True(t, s.admits(r, output, test.limit), test.name)
-			require.False(t, s.admits(r, output, test.limit-1), test.name)
+			p := local.Producer{Batch: transactionalBatch(7, 0, 0)}
+			if test.purpose != partition.ForWork {
+				p = local.Producer{Batch: newBatch(1, 10), Purpose: test.purpose}
+			}
+			require.True(t, s.admits(r, p, test.limit), test.name)
+			require.False(t, s.admits(r, p, test.limit-1), test.name)
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,9 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/partition/topics"
+	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/control"
+	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
 // Cancel removes a job, and lets the next record of its key proceed. ref is a Job.Name or a Job.Ref, or comes
@@ -89,12 +92,30 @@ func (g *groupView) changeByID(ctx context.Context, action control.Kind, r ref) 
 	}
 	changed, late, err := g.changeListed(ctx, action, q, func(sel *selection) { g.listSources(ctx, sel) })
 	if err == nil && scheduled+changed+late == 0 {
-		changed, late, err = g.changeListed(ctx, action, q, func(sel *selection) { g.tolerate(g.listDead(ctx, sel)) })
-	}
-	if err == nil && scheduled+changed+late == 0 {
-		return false, unknownJobError{}
+		return g.changeDeadByID(ctx, action, q)
 	}
 	return scheduled+changed > 0 && late == 0, err
+}
+
+// changeDeadByID spares the letters with a claim. Their ID was free once they had died, so the caller may mean
+// a later job that has finished.
+func (g *groupView) changeDeadByID(ctx context.Context, action control.Kind, q Query) (inTime bool, err error) {
+	var spared string // the name of the newest one
+	hasNoClaim := func(l handle.Letter) bool {
+		_, hasClaim := jobtable.ClaimOf(l.Record.Headers)
+		if hasClaim {
+			spared = cmp.Or(spared, l.ID())
+		}
+		return !hasClaim
+	}
+	changed, late, err := g.changeListed(ctx, action, q, func(sel *selection) { g.tolerate(g.listDeadIf(ctx, sel, hasNoClaim)) })
+	switch {
+	case err != nil || changed+late > 0:
+		return changed > 0 && late == 0, err
+	case spared != "":
+		return false, fmt.Errorf("%w; the dead letter %s has this ID, but may be of an earlier job; to change it, give its name", unknownJobError{}, spared)
+	}
+	return false, unknownJobError{}
 }
 
 // changeListed changes all jobs that list selects, and counts the results.

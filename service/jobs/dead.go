@@ -75,10 +75,17 @@ func (g *groupView) countDead(ctx context.Context, n *Counts) error {
 }
 
 func (g *groupView) listDead(ctx context.Context, sel *selection) error {
+	return g.listDeadIf(ctx, sel, func(handle.Letter) bool { return true })
+}
+
+func (g *groupView) listDeadIf(ctx context.Context, sel *selection, admits func(handle.Letter) bool) error {
 	if !sel.admitsState(Dead) {
 		return nil
 	}
 	return g.scanDead(ctx, sel.matchesRecord, func(r ref, l handle.Letter) bool {
+		if !admits(l) {
+			return true
+		}
 		key := sortKey{Rank: Dead.rank(), Offset: -r.offset}
 		sel.add(key, Job{
 			Name: l.ID(), Ref: r.String(), ID: scheduler.IDOf(l.Record.Headers), State: Dead, Record: l.Record, Attempts: l.Attempts, Error: l.Error, Died: l.Time,

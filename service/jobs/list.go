@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/partition/notbefore"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/backlog"
 	"github.com/samsalog/samsa/service/internal/scheduler"
@@ -53,8 +54,9 @@ func (g *groupView) listSources(ctx context.Context, sel *selection) {
 	if sel.State != Running { // an attempt includes the write of its dead letter
 		g.tolerate(g.resolveIntents(ctx))
 	}
+	queues := topics.Queues(g.name, sel.Topic)
 	g.forEachSource(func(s *source) {
-		if sel.Topic == "" || sel.Topic == s.Topic || s.isRequeue {
+		if sel.Topic == "" || slices.Contains(queues, s.Topic) {
 			g.tolerate(g.listOpen(ctx, s, sel))
 			g.tolerate(g.listStored(ctx, s, sel))
 			g.tolerate(g.listUnread(ctx, s, sel))

@@ -37,7 +37,8 @@ type ref struct {
 
 // ByID returns a ref for [RunNow] and [Cancel] that stands for all unfinished jobs with an ID, whether
 // they are still scheduled or have been delivered. If there are none, it stands for the dead letters with
-// that ID. topic may be empty for all topics of the group.
+// that ID, except in a topic with UniqueUntilHandled: there, a letter may be that of an earlier job, so the
+// error only names it. topic may be empty for all topics of the group.
 func ByID(topic, id string) string { return ref{kind: idKind, topic: topic, name: id}.String() }
 
 func positionRef(topic, topicID string, p samsa.PartitionID, offset samsa.Offset) ref {

@@ -33,8 +33,9 @@ type Producer struct {
 	// Transaction is the transactional ID of the request, and DeferJoin its flag (rule T12 of package txn).
 	Transaction string
 	DeferJoin   bool
-	// NewWork is the flag of the request. Buffered means that the log has agreed to append without a disk call.
+	// NewWork and Purpose are those of the request. Buffered means that the log has agreed to append without a disk call.
 	NewWork  bool
+	Purpose  partition.Purpose
 	Buffered bool
 	// EndsEpoch and UntilReadable are those of a marker's txn.MarkRequest.
 	EndsEpoch     bool

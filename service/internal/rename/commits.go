@@ -20,16 +20,16 @@ import (
 // FinalCommits returns a stopped group's commits in its sources. If it has unfinished jobs, which those
 // do not reflect, it returns a topic that holds one instead.
 func FinalCommits(ctx context.Context, client *samsa.Client, group string, sources []string) (final []window.Commit, jobTopic string, _ error) {
-	requeues := []string{topics.RequeueTopic(group)}
+	var queues []string
 	for _, source := range sources {
-		requeues = append(requeues, topics.ForwardTopic(group, source))
+		queues = append(queues, topics.Queues(group, source)...)
 	}
-	commits, err := StableCommits(ctx, client, group, slices.Concat(sources, requeues)...)
+	commits, err := StableCommits(ctx, client, group, slices.Compact(slices.Sorted(slices.Values(queues)))...)
 	if err != nil || !slices.ContainsFunc(commits, func(c window.Commit) bool { return c.Offset >= 0 }) {
 		return nil, "", err // another member has deleted the group
 	}
 	unfinished, err := parallel.Map(ctx, commits, func(ctx context.Context, c window.Commit) (bool, error) {
-		if _, ok := c.ForAnotherGroup(); !ok || !slices.Contains(requeues, c.Topic) {
+		if _, ok := c.ForAnotherGroup(); !ok || slices.Contains(sources, c.Topic) {
 			return false, nil
 		}
 		return HasUnfinished(ctx, client, c, func(samsa.Record) bool { return true })
@@ -43,7 +43,7 @@ func FinalCommits(ctx context.Context, client *samsa.Client, group string, sourc
 			return nil, topics.WaitTopic(group, c.Topic), nil
 		case unfinished[i]:
 			return nil, c.Topic, nil
-		case c.Offset >= 0 && !slices.Contains(requeues, c.Topic):
+		case c.Offset >= 0 && slices.Contains(sources, c.Topic):
 			final = append(final, c)
 		}
 	}

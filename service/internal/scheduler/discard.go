@@ -99,7 +99,7 @@ func (d *discarder) discard(ctx context.Context, recs []samsa.Record) error {
 			commands = append(commands, command)
 		}
 	}
-	producer, err := d.client.NewProducer(samsa.ProducerConfig{})
+	producer, err := unexported.NewProducerFor(d.client, partition.ForJobEnd)
 	if err != nil {
 		return err
 	}

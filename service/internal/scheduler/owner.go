@@ -98,7 +98,7 @@ func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topic
 
 // runRounds returns when a round or the sweeper fails, or ctx ends.
 func (o *owner) runRounds(ctx context.Context) error {
-	sweeper := &sweeper{candidate: o.candidate, producer: o.producer, wakeup: make(chan struct{}, 1)}
+	sweeper := &sweeper{candidate: o.candidate, wakeup: make(chan struct{}, 1)}
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return sweeper.run(ctx) })
 	tasks.Go(func() error {

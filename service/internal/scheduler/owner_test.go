@@ -49,7 +49,7 @@ func withOwner(t *testing.T, test func(*testing.T, *ownerFixture)) {
 		require.NoError(t, f.cluster.WaitAssigned(ctx, n.group, 1))
 		synctest.Wait()
 
-		f.owner = &owner{candidate: newCandidate(s, n), router: s.router, producer: s.producer}
+		f.owner = &owner{candidate: newCandidate(s, n), router: s.router, producer: s.producers[0]}
 		f.ids, _ = n.lookUp(s.router)
 		f.readAhead = logread.NewReadAhead(*f.tableReader())
 		defer f.readAhead.Release()

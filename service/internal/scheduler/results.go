@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
@@ -57,7 +58,7 @@ func (s *Service) exchange(ctx context.Context, c *candidate, w *waiter, command
 	ctx, cancel := context.WithTimeoutCause(ctx, resultTimeout, samsa.ErrTimeout)
 	defer cancel()
 	if err = w.reader.await(ctx, w.reader.positioned); err == nil {
-		_, err = s.producer.Send(ctx, rec)
+		_, err = s.producers[purposeOf(command)].Send(ctx, rec)
 	}
 	if err != nil {
 		return response{}, s.router.Explain(ctx, err, cluster.OnTopics(c.commands, c.table))
@@ -78,6 +79,18 @@ func (s *Service) exchange(ctx context.Context, c *candidate, w *waiter, command
 	default:
 		return resp, nil
 	}
+}
+
+// purposeOf decides how long a filling disk accepts a command. Apart from the queries of Status and Wait, everything that
+// is sent as a cancellation either ends a job, or lets a handler finish its record.
+func purposeOf(c jobtable.Command) partition.Purpose {
+	switch {
+	case c.Op != jobtable.Cancel:
+		return partition.ForWork
+	case c.Query != "":
+		return partition.ForJobQuery
+	}
+	return partition.ForJobEnd
 }
 
 // A response is the result of a command, with the summary of the round that has applied it.
@@ -129,12 +142,18 @@ func (s *Service) addWaiter(n names, id string) *waiter {
 func (s *Service) removeWaiter(w *waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := w.reader
-	r.followers.remove(w)
-	if delete(r.waiters, w.token); len(r.waiters) == 0 {
-		if r.stop(nil); s.readers[r.topic] == r {
-			delete(s.readers, r.topic)
-		}
+	delete(w.reader.waiters, w.token)
+	s.stopIfUnused(w.reader)
+}
+
+// stopIfUnused requires s.mu.
+func (s *Service) stopIfUnused(r *resultReader) {
+	if len(r.waiters) > 0 || len(r.followers.byKey) > 0 {
+		return
+	}
+	r.stop(nil)
+	if s.readers[r.topic] == r {
+		delete(s.readers, r.topic)
 	}
 }
 
@@ -190,9 +209,12 @@ func (r *resultReader) dispatch(rec *log.Record) {
 		return
 	}
 	r.followers.noteCheckpoint(&checkpoint)
-	statuses := make(map[jobtable.Key]jobtable.Status, len(checkpoint.Statuses))
+	statuses := make(map[jobtable.Key]jobtable.KeyStatus, len(checkpoint.Statuses))
 	for _, s := range checkpoint.Statuses {
-		statuses[s.Key] = s.Status
+		if earlier := statuses[s.Key]; s.Token == 0 && s.Status == earlier.Status {
+			continue // it answers another query for the same job, which did not ask for the token
+		}
+		statuses[s.Key] = s
 	}
 	for _, result := range checkpoint.Results {
 		w := r.waiters[result.Token]
@@ -200,8 +222,10 @@ func (r *resultReader) dispatch(rec *log.Record) {
 			continue
 		}
 		w.result, w.result.Outcome = result, cmp.Or(result.Outcome, jobtable.Refused)
-		w.summary, w.status = checkpoint.Summary, statuses[w.key]
-		r.followers.add(w)
+		w.summary, w.status = checkpoint.Summary, statuses[w.key].Status
+		if w.follower != nil {
+			w.follower.noteAnswer(statuses[w.key])
+		}
 		if result.Outcome == jobtable.Queued {
 			r.queued[w.key] = append(r.queued[w.key], w)
 		} else {

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
@@ -103,7 +104,7 @@ func (s *Service) prepare(ctx context.Context, req Request) (*candidate, jobtabl
 		return nil, command, err
 	}
 	delivery := deliveryOf(req.Record.Topic, command.ID, command.Payload)
-	if err := unexported.ValidateRecord(ctx, s.producer, &delivery); err != nil {
+	if err := unexported.ValidateRecord(ctx, s.producers[partition.ForWork], &delivery); err != nil {
 		return nil, command, err
 	}
 	if err := s.checkTransactions(ctx); err != nil {
@@ -175,7 +176,7 @@ func (req Request) command(now time.Time) (c jobtable.Command, err error) {
 	}
 	c.Payload.Headers = withoutHeader(c.Payload.Headers, jobtable.ClaimHeader) // it may have been copied from another job
 	if req.UniqueFor != "" {
-		c.Payload.Headers = append(c.Payload.Headers, jobtable.Claim{Token: rand.Uint64(), Group: req.UniqueFor}.Header())
+		c.Payload.Headers = append(c.Payload.Headers, jobtable.Claim{Token: max(rand.Uint64(), 1), Group: req.UniqueFor}.Header())
 	}
 	c.Due, err = dueMillis(req.Due)
 	return c, err

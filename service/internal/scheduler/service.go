@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -22,7 +23,7 @@ type Service struct {
 	client    *samsa.Client
 	router    *cluster.Router
 	logger    *slog.Logger
-	producer  *samsa.Producer
+	producers []*samsa.Producer // by partition.Purpose, so that no command waits behind one that a full disk refuses
 	ids       *meter
 	joinDelay time.Duration // before a candidate first joins its group; positive only for a temporary service
 
@@ -44,13 +45,16 @@ type Service struct {
 
 // New returns a service. It starts no goroutine and sends no request. maxIDs is service.Config.MaxJobIDs.
 func New(client *samsa.Client, logger *slog.Logger, maxIDs int) (*Service, error) {
-	producer, err := client.NewProducer(samsa.ProducerConfig{})
-	if err != nil {
-		return nil, err
-	}
 	s := &Service{
-		client: client, router: unexported.Router(client), logger: logger, producer: producer, ids: newMeter(maxIDs), surveying: make(chan struct{}, 1),
+		client: client, router: unexported.Router(client), logger: logger, ids: newMeter(maxIDs), surveying: make(chan struct{}, 1),
 		probing: make(chan struct{}, 1), candidates: make(map[string]*candidate), readers: make(map[string]*resultReader),
+	}
+	for purpose := range partition.PurposeCount {
+		producer, err := unexported.NewProducerFor(client, purpose)
+		if err != nil {
+			return nil, errors.Join(err, s.closeProducers())
+		}
+		s.producers = append(s.producers, producer)
 	}
 	s.ctx, s.cancel = context.WithCancel(s.router.Context())
 	s.register()
@@ -81,7 +85,14 @@ func (s *Service) Close() error {
 	s.cancel()
 	s.mu.Unlock()
 	s.goroutines.Wait()
-	return s.producer.Close()
+	return s.closeProducers()
+}
+
+func (s *Service) closeProducers() (err error) {
+	for _, p := range s.producers {
+		err = errors.Join(err, p.Close())
+	}
+	return err
 }
 
 // isTemporary reports whether the service exists for a single call.

@@ -11,123 +11,99 @@ import (
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
-var errNoStatus = fmt.Errorf("%w, or its outcome has expired or was not reported", ErrUnknownJob)
+var (
+	errNoStatus   = fmt.Errorf("%w, or its outcome has expired or was not reported", ErrUnknownJob)
+	errSentInCall = fmt.Errorf("%w: this handler call has sent the job, which is stored only after the call has returned; ask in a later call", samsa.ErrUnsupported)
+)
 
 // Status returns the status of a job. It asks the owner, so it reflects all commands that were stored before the
 // call. Instead of [jobtable.StatusUnknown], it returns [ErrUnknownJob].
 func (s *Service) Status(ctx context.Context, topic, id string) (jobtable.Status, error) {
-	return s.query(ctx, topic, id, nil)
+	return knownStatus(s.query(ctx, topic, id, nil))
 }
 
-// Wait is like Status, but waits for a final one. It outlasts an outage.
+// Wait is like Status, but follows the job to its end. It outlasts an outage.
 func (s *Service) Wait(ctx context.Context, topic, id string) (jobtable.Status, error) {
+	f := newFollower(id)
+	defer s.unfollow(f)
 	for {
-		status, err := s.query(ctx, topic, id, &follower{done: make(chan struct{})})
+		_, err := s.query(ctx, topic, id, f)
+		if err == nil {
+			err = s.awaitChange(ctx, f)
+		}
 		switch {
-		case err == nil && !status.IsFinal():
+		case f.hasEnded():
+			return knownStatus(f.end, nil)
+		case err == nil:
 		case ctx.Err() == nil && isOutage(err):
 			sleep.For(ctx, minBackoff)
 		default:
-			return status, err
+			return 0, err
 		}
 	}
+}
+
+func knownStatus(status jobtable.Status, err error) (jobtable.Status, error) {
+	if err == nil && status == jobtable.StatusUnknown {
+		err = errNoStatus
+	}
+	return status, err
 }
 
 func isOutage(err error) bool {
 	return errors.Is(err, samsa.ErrTimeout) && !errors.Is(err, samsa.ErrDenied) && !errors.Is(err, samsa.ErrClosed)
 }
 
-// query asks the owner for a status. With a follower, it then waits for the job's end, but returns the same
-// status if it may have missed that.
+// query asks the owner for a status. A follower gets the answer too, and then follows the job.
 func (s *Service) query(ctx context.Context, topic, id string, f *follower) (jobtable.Status, error) {
 	c, err := s.useForKnownJob(ctx, topic, id)
 	if err != nil {
 		return 0, err
 	}
+	if _, found := c.findUnsent(ctx, id); found {
+		return 0, errSentInCall
+	}
 	w := s.addWaiter(c.names, id)
 	defer s.removeWaiter(w)
+	if f != nil {
+		s.follow(f, w)
+		var stop context.CancelFunc
+		ctx, stop = context.WithCancel(ctx)
+		defer stop()
+		defer context.AfterFunc(f.endedCtx, stop)() // a full disk may hold up the query
+	}
+	resp, err := s.exchange(ctx, c, w, jobtable.Command{Op: jobtable.Cancel, ID: cluster.NewUUID().String(), Query: id, Identify: f != nil})
+	return resp.status, err
+}
+
+// follow ties a follower to the waiter of its next query, and to the reader of that.
+func (s *Service) follow(f *follower, w *waiter) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	w.follower = f
-	s.mu.Unlock()
-	resp, err := s.exchange(ctx, c, w, jobtable.Command{Op: jobtable.Cancel, ID: cluster.NewUUID().String(), Query: id})
-	switch {
-	case err != nil:
-		return 0, err
-	case resp.status == jobtable.StatusUnknown:
-		return 0, errNoStatus
-	case resp.status.IsFinal() || f == nil:
-		return resp.status, nil
-	}
-	if err := w.reader.await(ctx, f.done); err != nil && ctx.Err() != nil {
-		return 0, s.router.Explain(ctx, err, cluster.OnTopics(c.commands, c.table))
-	} else if err != nil || f.end == jobtable.StatusUnknown { // the next query reports an error that persists
-		return resp.status, nil
-	}
-	return f.end, nil
-}
-
-// A follower waits for the end of a job whose status it has learned.
-type follower struct {
-	done chan struct{}
-	end  jobtable.Status // once done is closed; unknown if the status has to be queried again
-}
-
-// followers holds the followers of a resultReader, and is guarded like its waiters. The zero value is empty.
-type followers struct {
-	byKey      map[jobtable.Key]map[*follower]bool
-	changed    []jobtable.Key // their entries, since the last checkpoint
-	roundStart samsa.Offset   // of that checkpoint
-}
-
-// add follows the result of each waiter.
-func (all *followers) add(w *waiter) {
-	if w.follower == nil {
-		return
-	}
-	if all.byKey == nil {
-		all.byKey = make(map[jobtable.Key]map[*follower]bool)
-	}
-	if all.byKey[w.key] == nil {
-		all.byKey[w.key] = make(map[*follower]bool)
-	}
-	all.byKey[w.key][w.follower] = true
-}
-
-func (all *followers) remove(w *waiter) {
-	delete(all.byKey[w.key], w.follower)
-	if len(all.byKey[w.key]) == 0 {
-		delete(all.byKey, w.key)
+	if f.reader != w.reader { // the former one has failed
+		f.reader, f.missedRounds = w.reader, true
+		f.reader.followers.add(f)
 	}
 }
 
-func (all *followers) noteEntry(key jobtable.Key) {
-	if all.byKey[key] != nil {
-		all.changed = append(all.changed, key)
+func (s *Service) unfollow(f *follower) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f.reader != nil {
+		f.reader.followers.remove(f)
+		s.stopIfUnused(f.reader)
 	}
 }
 
-// noteCheckpoint completes the followers whose jobs have ended or changed in a round.
-func (all *followers) noteCheckpoint(c *jobtable.Checkpoint) {
-	if c.Previous != all.roundStart { // compaction has overtaken the reader, or the owner lists no ends
-		for key := range all.byKey {
-			all.complete(key, jobtable.StatusUnknown)
-		}
+// awaitChange returns nil once the job has ended, or has to be queried again.
+func (s *Service) awaitChange(ctx context.Context, f *follower) error {
+	select {
+	case <-f.endedCtx.Done():
+	case <-f.changed:
+	case <-f.reader.ctx.Done(): // the next query reports an error that persists
+	case <-ctx.Done():
+		return s.router.Explain(ctx, ctx.Err(), cluster.OnTopics(f.reader.commands, f.reader.table))
 	}
-	for _, s := range c.Statuses {
-		if s.Status.IsFinal() {
-			all.complete(s.Key, s.Status)
-		}
-	}
-	for _, key := range all.changed {
-		all.complete(key, jobtable.StatusUnknown)
-	}
-	all.changed, all.roundStart = nil, c.RoundStart
-}
-
-func (all *followers) complete(key jobtable.Key, end jobtable.Status) {
-	for f := range all.byKey[key] {
-		f.end = end
-		close(f.done)
-	}
-	delete(all.byKey, key)
+	return nil
 }

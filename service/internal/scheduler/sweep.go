@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -34,7 +35,6 @@ var errSweepDenied = errors.New("this App may not check the progress of the jobs
 // has seen.
 type sweeper struct {
 	*candidate
-	producer   *samsa.Producer
 	firstCheck atomic.Int64  // 0 if no job is queued
 	wakeup     chan struct{} // capacity 1
 }
@@ -121,7 +121,7 @@ func (s *sweeper) sweep(ctx context.Context) (interval time.Duration, err error)
 			ends = append(ends, s.recordOfEnd(jobtable.End{Key: key, Token: token}))
 		}
 	}
-	_, err = s.producer.SendAll(ctx, ends)
+	_, err = s.service.producers[partition.ForJobEnd].SendAll(ctx, ends)
 	return overdue.interval, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
@@ -39,76 +40,108 @@ func (u *unfinishedSearch) removeUnfinished(ctx context.Context, group, latestGr
 	if err := u.router.ReadDenial(ctx, u.topic); err != nil {
 		return err
 	}
-	commits, err := u.commitsOf(ctx, group)
-	if err == nil && len(commits) == 0 {
+	progress, err := u.progressOf(ctx, group)
+	if err == nil && !progress.covers(u.topic) {
 		successor, _ := rename.Successor(ctx, u.client, group) // without it, IDs only stay in use for longer
-		group = cmp.Or(successor, latestGroup)
-		commits, err = u.commitsOf(ctx, group)
+		progress, err = u.progressOf(ctx, cmp.Or(successor, latestGroup))
 	}
 	if err != nil {
 		return err
 	}
-	waitTopics := []string{topics.WaitTopic(group, u.topic)}
-	if u.groupIsMissing = len(commits) == 0; u.groupIsMissing {
-		waitTopics = u.allWaitTopics()
-	} else if err := u.router.ReadDenial(ctx, waitTopics[0]); err != nil {
-		return err
+	if u.groupIsMissing = !progress.covers(u.topic); u.groupIsMissing {
+		return u.searchAllGroups(ctx)
 	}
-	topic, _ := u.router.View.Topic(u.topic)
-	for p := range samsa.PartitionID(len(topic.Partitions)) {
-		commit, ok := commits[p]
-		if !ok {
-			commit = noCommit
+	for _, queue := range topics.Queues(progress.group, u.topic) {
+		wait := topics.WaitTopic(progress.group, queue)
+		if err := cmp.Or(u.router.ReadDenial(ctx, queue), u.router.ReadDenial(ctx, wait)); err != nil {
+			return err
 		}
-		if err := u.searchPartition(ctx, p, commit, waitTopics); err != nil {
+		if err := u.searchQueue(ctx, queue, progress, []string{wait}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// commitsOf returns a group's commits in the topic.
-func (u *unfinishedSearch) commitsOf(ctx context.Context, group string) (map[samsa.PartitionID]window.Commit, error) {
+// A groupProgress has the commits of a group, by topic. A record that moves between two queues does so in the
+// transaction of its commit, so it is unfinished in one of them.
+type groupProgress struct {
+	group   string
+	commits map[string]map[samsa.PartitionID]window.Commit
+}
+
+func (p groupProgress) covers(topic string) bool { return len(p.commits[topic]) > 0 }
+
+func (u *unfinishedSearch) progressOf(ctx context.Context, group string) (groupProgress, error) {
+	progress := groupProgress{group, make(map[string]map[samsa.PartitionID]window.Commit)}
 	info, err := u.router.Groups().Describe(ctx, group)
 	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) {
-		return nil, err
+		return progress, err
 	}
-	topic, _ := u.router.View.Topic(u.topic)
-	wait, _ := u.router.View.Topic(topics.WaitTopic(group, u.topic))
-	commits := make(map[samsa.PartitionID]window.Commit)
-	for _, c := range info.Commits {
-		if c.ID.Topic != topic.ID {
-			continue
+	for _, queue := range topics.Queues(group, u.topic) {
+		topic, _ := u.router.View.Topic(queue)
+		wait, _ := u.router.View.Topic(topics.WaitTopic(group, queue))
+		progress.commits[queue] = make(map[samsa.PartitionID]window.Commit)
+		for _, c := range info.Commits {
+			if c.ID.Topic != topic.ID {
+				continue
+			}
+			commit := window.ParseCommit(samsa.Position{Offset: c.Commit.Offset, Epoch: c.Commit.Epoch, Metadata: c.Commit.Metadata})
+			if commit.Checkpoint != nil && commit.Checkpoint.Log != backlog.Fingerprint(wait.ID) {
+				commit = commit.WithoutWaitLog()
+			}
+			progress.commits[queue][c.ID.Partition] = commit
 		}
-		commit := window.ParseCommit(samsa.Position{Offset: c.Commit.Offset, Epoch: c.Commit.Epoch, Metadata: c.Commit.Metadata})
-		if commit.Checkpoint != nil && commit.Checkpoint.Log != backlog.Fingerprint(wait.ID) {
-			commit = commit.WithoutWaitLog()
-		}
-		commits[c.ID.Partition] = commit
 	}
-	return commits, nil
+	return progress, nil
 }
 
-// allWaitTopics returns the wait topics that any group has for the topic.
-func (u *unfinishedSearch) allWaitTopics() (names []string) {
+// searchAllGroups finds every copy of a job in the topic, and in the topics that any group keeps for it alone.
+func (u *unfinishedSearch) searchAllGroups(ctx context.Context) error {
+	waitTopics := make(map[string][]string) // by queue
+	var forwardTopics []string
 	for _, t := range u.router.View.Topics() {
-		if group, _ := topics.ParseName(t.Config.Name); topics.WaitTopic(group, u.topic) == t.Config.Name {
-			names = append(names, t.Config.Name)
+		switch group, _ := topics.ParseName(t.Config.Name); t.Config.Name {
+		case topics.WaitTopic(group, u.topic):
+			waitTopics[u.topic] = append(waitTopics[u.topic], t.Config.Name)
+		case topics.ForwardTopic(group, u.topic):
+			forwardTopics = append(forwardTopics, t.Config.Name)
+			waitTopics[t.Config.Name] = []string{topics.WaitTopic(group, t.Config.Name)}
 		}
 	}
-	return names
+	for _, queue := range slices.Concat([]string{u.topic}, forwardTopics) {
+		if err := u.searchQueue(ctx, queue, groupProgress{}, waitTopics[queue]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// searchPartition reads the source before the wait logs, because a record is deleted only after it has been copied.
-func (u *unfinishedSearch) searchPartition(ctx context.Context, p samsa.PartitionID, commit window.Commit, waitTopics []string) error {
-	id, start, end, err := u.router.Bounds(ctx, u.topic, p)
+// searchQueue searches one of the [topics.Queues], which need not exist.
+func (u *unfinishedSearch) searchQueue(ctx context.Context, queue string, progress groupProgress, waitTopics []string) error {
+	topic, _ := u.router.View.Topic(queue)
+	for p := samsa.PartitionID(0); int(p) < len(topic.Partitions) && len(u.jobs) > 0; p++ {
+		commit, ok := progress.commits[queue][p]
+		if !ok {
+			commit = noCommit
+		}
+		if err := u.searchPartition(ctx, queue, p, commit, waitTopics); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// searchPartition reads the queue before the wait logs, because a record is deleted only after it has been copied.
+func (u *unfinishedSearch) searchPartition(ctx context.Context, queue string, p samsa.PartitionID, commit window.Commit, waitTopics []string) error {
+	id, start, end, err := u.router.Bounds(ctx, queue, p)
 	if err != nil {
 		return err
 	}
 	if commit.Offset > end || commit.Epoch != log.NoEpoch && commit.Epoch < u.router.LossyEpoch(id) {
 		commit = noCommit // other records may have taken the offsets that it has passed
 	}
-	for rec, err := range u.router.Range(ctx, u.topic, p, max(start, commit.ResumeOffset()), end) {
+	for rec, err := range u.router.Range(ctx, queue, p, max(start, commit.ResumeOffset()), end) {
 		if err != nil || len(u.jobs) == 0 {
 			return err
 		}
@@ -116,7 +149,7 @@ func (u *unfinishedSearch) searchPartition(ctx context.Context, p samsa.Partitio
 			u.remove(rec.Headers)
 		}
 	}
-	if _, start, _, err = u.router.Bounds(ctx, u.topic, p); err != nil {
+	if _, start, _, err = u.router.Bounds(ctx, queue, p); err != nil {
 		return err
 	}
 	takeover := backlog.Takeover{Checkpoint: commit.Checkpoint, TopicID: id.Topic, SourceStart: start, Unfinished: commit.Unfinished}

@@ -32,24 +32,27 @@ type task struct {
 	Takes    time.Duration // for one call
 	Waits    time.Duration // after its delivery, in a wait topic
 	Dead     bool
+	Renews   bool // it sends a successor, which becomes a dead letter
 }
 
 var tasks = func() service.Topic[task] {
-	t := service.JSON[task](topic, nil).With(samsa.TopicConfig{Partitions: 2}).UniqueUntilHandled("commit")
+	t := service.JSON(topic, func(job task) string { return job.ID }).With(samsa.TopicConfig{Partitions: 2}).UniqueUntilHandled("commit")
 	t.IDWindow = claimWindow
 	return t
 }()
 
-// A claimModel is a model in which each process also runs an App. It checks these rules:
+// A claimModel is a model in which each process also runs an App. With odd seeds, the handler has state, and its topic
+// gains partitions, so that it forwards jobs. The model checks these rules:
 //
 //	overlap  no job runs before the previous one with its ID has ended, or after the next one has begun
 //	winner   of the sends that follow a Wait, exactly one is accepted
-//	outcome  Wait returns the outcome of the job that was sent before it, once that has ended
+//	outcome  Wait returns the outcome of the job that was sent before it, once that has ended, and not that of its successor
 //	stuck    every ID is forgotten in the end
 type claimModel struct {
 	*model
-	t    *testing.T // is set before the first handler runs
-	apps [3]atomic.Pointer[service.App]
+	t        *testing.T // is set before the first handler runs
+	hasState bool
+	apps     [3]atomic.Pointer[service.App]
 
 	mu       sync.Mutex
 	latest   map[string]string // by ID, the name of the latest job that has begun
@@ -59,10 +62,14 @@ type claimModel struct {
 
 func TestModelKeepsEachIDInUseUntilItsJobEnds(t *testing.T) {
 	sample.Heavy(t)
-	sample.Seeds(t, 0, 1, func(t *testing.T, seed uint64) {
+	sample.Seeds(t, 0, 2, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			rng, store := rand.New(rand.NewPCG(seed, 1)), storetest.Memory()
-			m := newClaimModel(t, store)
+			m := newClaimModel(t, store, seed%2 == 1)
+			if m.hasState {
+				time.Sleep(15 * time.Second)
+				require.NoError(t, m.cluster.Client().AddPartitions(t.Context(), topic, 5))
+			}
 			m.run(rng, "before")
 			held := task{ID: "held", Name: "held", Waits: time.Hour}
 			require.NoError(t, m.send(rng, held))
@@ -74,7 +81,7 @@ func TestModelKeepsEachIDInUseUntilItsJobEnds(t *testing.T) {
 			}
 			require.NoError(t, m.cluster.Close())
 
-			m = newClaimModel(t, store)
+			m = newClaimModel(t, store, m.hasState)
 			ids := m.run(rng, "after")
 			require.ErrorIs(t, m.send(rng, held), service.ErrRepeatedJob, "violates overlap: the restore has freed an ID")
 			time.Sleep(time.Hour + 2*claimWindow)
@@ -86,8 +93,8 @@ func TestModelKeepsEachIDInUseUntilItsJobEnds(t *testing.T) {
 	})
 }
 
-func newClaimModel(t *testing.T, store backup.Store) *claimModel {
-	m := &claimModel{t: t, latest: make(map[string]string), begun: make(map[string]bool), returned: make(map[string]bool)}
+func newClaimModel(t *testing.T, store backup.Store, hasState bool) *claimModel {
+	m := &claimModel{t: t, hasState: hasState, latest: make(map[string]string), begun: make(map[string]bool), returned: make(map[string]bool)}
 	m.model = newModelWith(t, store, m.runApp)
 	return m
 }
@@ -95,7 +102,14 @@ func newClaimModel(t *testing.T, store backup.Store) *claimModel {
 func (m *claimModel) runApp(t *testing.T, id samsa.BrokerID, client *samsa.Client) (stop func()) {
 	app, err := service.Open(t.Context(), service.Config{Client: client, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	service.Handle(app, "commit", tasks, m.handle)
+	if m.hasState {
+		service.HandleState(app, "commit", tasks, service.JSONState[int]("calls"), func(ctx context.Context, job task, calls *int) error {
+			*calls++
+			return m.handle(ctx, app, job)
+		})
+	} else {
+		service.Handle(app, "commit", tasks, func(ctx context.Context, job task) error { return m.handle(ctx, app, job) })
+	}
 	m.apps[id-1].Store(app)
 	var running sync.WaitGroup
 	running.Go(func() { _ = app.Run(t.Context()) }) // it fails with its broker
@@ -109,9 +123,12 @@ func (m *claimModel) runApp(t *testing.T, id samsa.BrokerID, client *samsa.Clien
 
 func (m *claimModel) app(rng *rand.Rand) *service.App { return m.apps[rng.IntN(3)].Load() }
 
-func (m *claimModel) handle(ctx context.Context, job task) error {
+func (m *claimModel) handle(ctx context.Context, app *service.App, job task) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if job.Renews {
+		return tasks.Send(ctx, app, task{ID: job.ID, Name: job.ID + "/successor", Dead: true}, service.ID(job.ID))
 	}
 	m.mu.Lock()
 	if other := m.latest[job.ID]; other != "" && other != job.Name && (m.begun[job.Name] || !m.returned[other]) {
@@ -152,6 +169,13 @@ func (m *claimModel) run(rng *rand.Rand, prefix string) (ids []string) {
 			}
 		})
 	}
+	for n := range 40 {
+		rng := rand.New(rand.NewPCG(rng.Uint64(), 0))
+		users.Go(func() { m.runRenewal(rng, fmt.Sprint(prefix, "-renewal", n)) })
+	}
+	for _, id := range m.cluster.Brokers() {
+		m.cluster.Disk(id).Delay(2 * time.Millisecond)
+	}
 	for ; time.Now().Before(end); time.Sleep(upTo(rng, 10)) {
 		m.injectFault(rng)
 	}
@@ -163,6 +187,27 @@ func (m *claimModel) run(rng *rand.Rand, prefix string) (ids []string) {
 
 func (m *claimModel) send(rng *rand.Rand, job task) error {
 	return tasks.Send(m.t.Context(), m.app(rng), job, service.ID(job.ID), service.RejectRepeat())
+}
+
+// runRenewal waits for a scheduled job whose successor takes its ID at once.
+func (m *claimModel) runRenewal(rng *rand.Rand, id string) {
+	time.Sleep(upTo(rng, 100))
+	app := m.app(rng)
+	ctx, cancel := context.WithTimeout(m.t.Context(), 10*time.Minute)
+	defer cancel()
+	if tasks.Send(ctx, app, task{ID: id, Renews: true}, service.ID(id), service.After(20*time.Second)) != nil {
+		return
+	}
+	var status service.JobStatus
+	var err error
+	var waiting sync.WaitGroup
+	waiting.Go(func() { status, err = tasks.Wait(ctx, app, id) })
+	time.Sleep(time.Second)
+	early, _ := tasks.Status(ctx, app, id) // it follows the query of Wait, which may otherwise be too late for the job
+	waiting.Wait()
+	if early == service.JobScheduled && status != service.JobDone && !errors.Is(err, samsa.ErrClosed) {
+		m.t.Errorf("violates outcome: Wait for %s returns %q and %v", id, status, err)
+	}
 }
 
 // runRound sends two jobs at once, and waits for the one that wins. It returns false if a send has failed, because

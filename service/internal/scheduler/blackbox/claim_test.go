@@ -179,7 +179,9 @@ func TestCancellationAndDeadLettersKeepTheirOutcome(t *testing.T) {
 			f.Equal("canceled", result(), id)
 			f.requireStatus(id, service.JobCanceled)
 		}
-		_, err := jobs.Cancel(f.ctx, f.client, "commit", jobs.ByID("actions", "dead1"))
+		dead, err := jobs.List(f.ctx, f.client, "commit", jobs.Query{ID: "dead1"})
+		f.NoError(err)
+		_, err = jobs.Cancel(f.ctx, f.client, "commit", dead.Jobs[0].Name)
 		f.NoError(err)
 		f.requireStatus("dead1", service.JobDead)
 

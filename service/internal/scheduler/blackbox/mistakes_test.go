@@ -27,13 +27,17 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModelKeepsEachID", Seed
 		Edits: overlay.Replace("service/handle/attempt.go", "s.window.Postponed(now, it, res.retryDelay)", "w.reportEnd(s, it, jobtable.StatusDone); @")},
 	{Name: "the sweep overlooks the wait topic", Rules: "outcome overlap",
 		Edits: replace("sweep_search.go", "u.remove(payload.Record.Headers)", "_ = payload")},
+	{Name: "the sweep overlooks the forward topic", Rules: "outcome overlap",
+		Edits: overlay.Replace("partition/topics/group_topics.go", "source, RequeueTopic(group), ForwardTopic(group, source)}", "source, RequeueTopic(group)}")},
+	{Name: "Wait forgets its job while it queries again", Rules: "outcome",
+		Edits: replace("status.go", "w.follower = f\n", "@f.token, f.missedRounds = 0, true\n")},
 	{Name: "an outcome is remembered for good", Rules: "stuck",
 		Edits: replace("jobtable/claim.go", "e.Status, e.At = end.Status, min(r.Now+e.Window, MaxTime)", "e.Status, e.At, e.Window = end.Status, MaxTime, MaxTime/2")},
 
 	{Name: "a report ends a later job", Test: "KeepTheirOutcome",
-		Edits: replace("jobtable/claim.go", ", e.Claim.Token != end.Token", "")},
+		Edits: replace("jobtable/claim.go", " || e.Claim.Token != end.Token", "")},
 	{Name: "an end that a successor follows is not listed", Test: "SendsItsSuccessor",
-		Edits: replace("jobtable/claim.go", "r.statuses = append(r.statuses, end.KeyStatus)", "")},
+		Edits: replace("jobtable/claim.go", "r.statuses = append(r.statuses, KeyStatus(end))", "")},
 	{Name: "a report follows the job's successor", Test: "SendsItsSuccessor",
 		Edits: overlay.Replace("service/handle/outbox_transaction.go", "append(o.reports, o.records...)", "append(o.records, o.reports...)")},
 	{Name: "any group reports", Test: "OtherGroup",
@@ -50,7 +54,11 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModelKeepsEachID", Seed
 	{Name: "the sweep ignores the names of later jobs", Test: "UnreportedEnd",
 		Edits: replace("sweep_search.go", "cmp.Or(successor, latestGroup)", "cmp.Or(successor, group)")},
 	{Name: "the sweep overlooks the wait topic of a renamed group", Test: "RenamedGroup",
-		Edits: replace("sweep_search.go", "waitTopics = u.allWaitTopics()", "")},
+		Edits: replace("sweep_search.go", "waitTopics[u.topic] = append(waitTopics[u.topic], t.Config.Name)", "")},
+	{Name: "the sweep overlooks the forward topic of a deleted group", Test: "ForwardedJob",
+		Edits: replace("sweep_search.go", "forwardTopics = append(forwardTopics, t.Config.Name)", "")},
+	{Name: "queries may take the handlers' space", Test: "UseUpTheirShare",
+		Edits: replace("results.go", "return partition.ForJobQuery", "return partition.ForJobEnd")},
 }}
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }

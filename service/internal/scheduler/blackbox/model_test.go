@@ -66,7 +66,7 @@ func newModelWith(t *testing.T, store backup.Store, startApp func(*testing.T, sa
 	m := &model{t: t, startApp: startApp, cluster: samsatest.SetupConfig(t, samsatest.Config{Brokers: 3, Timeout: time.Minute})}
 	_, err := backup.Recover(t.Context(), m.cluster.Client(), store)
 	require.NoError(t, err)
-	require.NoError(t, m.cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topic, Partitions: 2}))
+	require.NoError(t, m.cluster.Client().EnsureTopic(t.Context(), samsa.TopicConfig{Name: topic, Partitions: 2}))
 	for _, id := range m.cluster.Brokers() {
 		m.start(id)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/samsalog/samsa/internal/base/wire"
@@ -22,6 +23,7 @@ const (
 
 	targetField   = 1
 	statusesField = 2
+	tokensField   = 3
 	maxNameBytes  = 249
 )
 
@@ -138,6 +140,13 @@ func (c Checkpoint) Encode() []byte {
 			}
 		})
 	}
+	if slices.ContainsFunc(c.Statuses, func(s KeyStatus) bool { return s.Token != 0 }) {
+		w.Field(tokensField, func(w *wire.Writer) {
+			for _, s := range c.Statuses {
+				w.Int64(int64(s.Token))
+			}
+		})
+	}
 	return w.Bytes()
 }
 
@@ -171,6 +180,10 @@ func DecodeCheckpoint(b []byte) (Checkpoint, error) {
 		case statusesField:
 			c.Previous = log.Offset(r.Int64())
 			c.Statuses = wire.List(r, math.MaxInt32, len(Key{})+1, func() KeyStatus { return readKeyStatus(r) })
+		case tokensField:
+			for i := range c.Statuses {
+				c.Statuses[i].Token = uint64(r.Int64())
+			}
 		}
 	})
 	return c, err

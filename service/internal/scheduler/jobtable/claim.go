@@ -1,6 +1,7 @@
 package jobtable
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,31 +52,42 @@ const (
 // IsFinal reports whether the status can change only through a new job with the ID.
 func (s Status) IsFinal() bool { return s != StatusScheduled && s != StatusQueued }
 
-// A KeyStatus is the status of an ID.
+// A KeyStatus is the status of the job with an ID.
 type KeyStatus struct {
 	Key    Key
 	Status Status
+	Token  uint64 // of the job's claim; 0 if it has none, or the owner has not said
 }
 
 // An End ends the job whose claim has the token. With StatusUnknown, the ID is forgotten at once.
-type End struct {
-	KeyStatus
-	Token uint64
-}
+type End KeyStatus
 
+// write leaves out the token, which a checkpoint has in another field.
 func (s KeyStatus) write(w *wire.Writer) {
 	w.ID(s.Key)
 	w.Uint8(uint8(s.Status))
 }
 
-func readKeyStatus(r *wire.Reader) KeyStatus { return KeyStatus{r.ID(), Status(r.Uint8())} }
+func readKeyStatus(r *wire.Reader) KeyStatus {
+	return KeyStatus{Key: r.ID(), Status: Status(r.Uint8())}
+}
 
 func (e End) write(w *wire.Writer) {
-	e.KeyStatus.write(w)
+	KeyStatus(e).write(w)
 	w.Int64(int64(e.Token))
 }
 
-func readEnd(r *wire.Reader) End { return End{readKeyStatus(r), uint64(r.Int64())} }
+func readEnd(r *wire.Reader) End {
+	end := End(readKeyStatus(r))
+	end.Token = uint64(r.Int64())
+	return end
+}
+
+// token returns the token of the job's claim in any state, or 0.
+func (e Entry) token() uint64 {
+	pending, _ := ClaimOf(e.Payload.Headers)
+	return cmp.Or(pending.Token, e.Claim.Token, e.CanceledToken)
+}
 
 // CheckAt returns from when the end of a queued job may have gone unreported for too long. Checks at
 // intervals of half a window then free the ID within one.
@@ -87,16 +99,40 @@ func (r *Round) end(end End) error {
 		return nil
 	}
 	e, err := r.load(end.Key)
-	switch {
-	case err != nil, e.Claim.Token != end.Token:
-	case end.Status == StatusUnknown:
-		r.write(end.Key, nil)
-	default:
-		e.Status, e.At = end.Status, min(r.Now+e.Window, MaxTime)
-		r.write(end.Key, &e)
-		r.statuses = append(r.statuses, end.KeyStatus)
+	if err != nil || e.Claim.Token != end.Token {
+		return err
 	}
-	return err
+	r.statuses = append(r.statuses, KeyStatus(end))
+	if end.Status == StatusUnknown {
+		r.write(end.Key, nil)
+		return nil
+	}
+	e.Status, e.At = end.Status, min(r.Now+e.Window, MaxTime)
+	r.write(end.Key, &e)
+	return nil
+}
+
+// query notes a query, with the token that its job has unless the rest of the round changes the entry.
+func (r *Round) query(c Command) error {
+	q := KeyStatus{Key: KeyOf(c.Query)}
+	if c.Identify && r.stateOf(q.Key) != 0 {
+		e, err := r.load(q.Key)
+		if err != nil {
+			return err
+		}
+		q.Token = e.token()
+	}
+	r.queries = append(r.queries, q)
+	return nil
+}
+
+// answer completes a query at the end of the round.
+func (r *Round) answer(q KeyStatus) KeyStatus {
+	q.Status = r.statusOf(q.Key)
+	if i, ok := r.written[q.Key]; ok && r.Writes[i].Entry != nil {
+		q.Token = r.Writes[i].Entry.token()
+	}
+	return q
 }
 
 // statusOf returns the present status of an ID.

@@ -18,7 +18,7 @@ func claimed(token uint64) Command {
 }
 
 func ended(token uint64, status Status) Command {
-	return Command{Op: Cancel, ID: "none", End: End{KeyStatus{KeyOf("a"), status}, token}}
+	return Command{Op: Cancel, ID: "none", End: End{KeyOf("a"), status, token}}
 }
 
 func TestClaimKeepsIDInUseUntilItsJobEnds(t *testing.T) {
@@ -57,7 +57,7 @@ func TestClaimKeepsIDInUseUntilItsJobEnds(t *testing.T) {
 			}
 			checkpoint, err := DecodeCheckpoint(f.round(test.at, Command{Op: Cancel, ID: "none", Query: "a"}).Encode())
 			require.NoError(t, err)
-			require.Equal(t, []KeyStatus{{KeyOf("a"), test.status}}, checkpoint.Statuses, name)
+			require.Equal(t, []KeyStatus{{Key: KeyOf("a"), Status: test.status}}, checkpoint.Statuses, name)
 			require.Len(t, f.delivered, test.deliveries, name)
 		}
 	}
@@ -70,7 +70,37 @@ func TestCheckpointListsAnEndThatANewJobFollowsAtOnce(t *testing.T) {
 	require.True(t, ok)
 	require.EqualValues(t, 1+window/2, at)
 	checkpoint := f.round(2, Command{Op: Cancel, ID: "none", Query: "a"}, ended(1, StatusDead), claimed(2))
-	require.Equal(t, []KeyStatus{{KeyOf("a"), StatusDead}, {KeyOf("a"), StatusQueued}}, checkpoint.Statuses)
+	require.Equal(t, []KeyStatus{{KeyOf("a"), StatusDead, 1}, {KeyOf("a"), StatusQueued, 2}}, checkpoint.Statuses)
+}
+
+func TestStatusHasTheTokenOfItsJob(t *testing.T) {
+	scheduled := claimed(7)
+	scheduled.Immediate, scheduled.Due = false, MaxTime
+	query, err := DecodeCommand(Command{Op: Cancel, ID: "none", Query: "a", Identify: true}.Encode())
+	require.NoError(t, err)
+	for status, commands := range map[Status][]Command{
+		StatusScheduled: {scheduled},
+		StatusCanceled:  {scheduled, command(Cancel, "a", 0)},
+		StatusQueued:    {claimed(7)},
+		StatusDone:      {claimed(7), ended(7, StatusDone)},
+	} {
+		f := &fakeTable{t: t, maxIDs: 1}
+		f.round(1, commands...)
+		stored, err := DecodeEntry(f.log[0].Entry.Encode())
+		require.NoError(t, err)
+		require.EqualValues(t, 7, stored.token())
+		_, isLoaded := f.index.LoadedBy(query)
+		require.True(t, isLoaded)
+		checkpoint, err := DecodeCheckpoint(f.round(2, query).Encode())
+		require.NoError(t, err)
+		require.Equal(t, []KeyStatus{{KeyOf("a"), status, 7}}, checkpoint.Statuses)
+	}
+}
+
+func TestCheckpointListsAnUnreportedEnd(t *testing.T) {
+	f := &fakeTable{t: t, maxIDs: 1}
+	f.round(1, claimed(1))
+	require.Equal(t, []KeyStatus{{KeyOf("a"), StatusUnknown, 1}}, f.round(2, ended(1, StatusUnknown)).Statuses)
 }
 
 func TestOutcomeIsStoredUntilTheEndOfItsWindow(t *testing.T) {

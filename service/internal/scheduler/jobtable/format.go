@@ -29,11 +29,13 @@ const (
 	endField       = 5
 	ifFreeField    = 6
 	followsField   = 7
+	identifyField  = 8
 
 	// The optional fields of an entry.
 	entryDiscardedField = 1
 	entryClaimField     = 2
 	entryFollowsField   = 3
+	entryCanceledField  = 4
 )
 
 // A Key is the hash of an ID, and the record key of its entry. The hash is cryptographic, because the
@@ -91,6 +93,8 @@ type Command struct {
 	// end of a job with a [Claim], unless it is zero. Both are sent like a probe.
 	Query string
 	End   End
+	// Identify makes the status of a Query have the job's token, for which the owner reads the job's entry.
+	Identify bool
 	// IfFree makes Replace give way to a job that is pending or unfinished. A job sends its successor in this way,
 	// because an owner of release 0.9.0 would drop a Send.
 	IfFree bool
@@ -130,6 +134,9 @@ func (c Command) Encode() []byte {
 	if c.Follows != 0 {
 		w.Field(followsField, func(w *wire.Writer) { w.Int64(c.Follows) })
 	}
+	if c.Identify {
+		w.Field(identifyField, func(w *wire.Writer) { w.Bool(true) })
+	}
 	return w.Bytes()
 }
 
@@ -153,6 +160,8 @@ func DecodeCommand(b []byte) (Command, error) {
 			c.IfFree = r.Bool()
 		case followsField:
 			c.Follows = r.Int64()
+		case identifyField:
+			c.Identify = r.Bool()
 		}
 	})
 	switch {
@@ -203,6 +212,8 @@ type Entry struct {
 	Payload Payload
 	Claim   Claim // zero if Status is unknown
 	Follows int64 // of the command that has scheduled the job
+
+	CanceledToken uint64 // that of the claim of a job that was canceled before its delivery
 }
 
 // Encode returns the stored form of e.
@@ -229,6 +240,9 @@ func (e Entry) Encode() []byte {
 	if e.Follows != 0 {
 		w.Field(entryFollowsField, func(w *wire.Writer) { w.Int64(e.Follows) })
 	}
+	if e.CanceledToken != 0 {
+		w.Field(entryCanceledField, func(w *wire.Writer) { w.Int64(int64(e.CanceledToken)) })
+	}
 	return w.Bytes()
 }
 
@@ -248,6 +262,8 @@ func DecodeEntry(b []byte) (Entry, error) {
 			e.Claim = Claim{Token: uint64(r.Int64()), Group: r.String(maxNameBytes)}
 		case entryFollowsField:
 			e.Follows = r.Int64()
+		case entryCanceledField:
+			e.CanceledToken = uint64(r.Int64())
 		}
 	})
 	switch {

@@ -62,7 +62,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(claimed(1).Encode())
 	f.Add(ended(1, StatusDone).Encode())
 	f.Add(Entry{State: Delivered, Status: StatusQueued, Claim: Claim{1, "mail"}}.Encode())
-	f.Add(Checkpoint{Previous: 1, Statuses: []KeyStatus{{KeyOf("a"), StatusDone}}}.Encode())
+	f.Add(Checkpoint{Previous: 1, Statuses: []KeyStatus{{KeyOf("a"), StatusDone, 1}}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, err := DecodeCommand(b); err == nil {
 			requireDecodes(t, c, DecodeCommand)

@@ -95,17 +95,22 @@ func (x *Index) Due(at int64, n int) (offsets []log.Offset) {
 	return offsets
 }
 
-// LoadedBy returns the offset of the entry that a command would load, if it changes a pending job or ends a queued one.
+// LoadedBy returns the offset of the entry that a command would load, if it changes a pending job, ends a queued one,
+// or asks for a job's token.
 func (x *Index) LoadedBy(c Command) (offset log.Offset, ok bool) {
-	if c.Op != Cancel && c.Op != Reschedule {
+	var key Key
+	switch {
+	case c.Op != Cancel && c.Op != Reschedule:
 		return 0, false
-	}
-	key := c.End.Key
-	if c.End == (End{}) {
+	case c.End != End{}:
+		key = c.End.Key
+	case c.Identify:
+		key = KeyOf(c.Query)
+	default:
 		key = KeyOf(c.ID)
 	}
 	it := x.items[key]
-	if it == nil || !it.isUnfinished() || it.offset == unwritten {
+	if it == nil || !it.isUnfinished() && !c.Identify || it.offset == unwritten {
 		return 0, false
 	}
 	return it.offset, true

@@ -76,7 +76,7 @@ type Round struct {
 	bytes   int         // of the current stage
 
 	statuses []KeyStatus // of the jobs that have ended
-	queries  []Key
+	queries  []KeyStatus // see answer
 }
 
 // Full reports whether further commands should wait for the next round.
@@ -90,7 +90,7 @@ func (r *Round) Apply(c Command) (err error) {
 	case c.Probe != "":
 		result = r.admit(KeyOf(c.Probe))
 	case c.Query != "":
-		r.queries = append(r.queries, KeyOf(c.Query))
+		err = r.query(c)
 	case c.End != End{}:
 		err = r.end(c.End)
 	case c.Discarded != "", c.Forget != "":
@@ -300,8 +300,8 @@ func (r *Round) Checkpoint() Checkpoint {
 		}
 	}
 	statuses := r.statuses
-	for _, key := range r.queries {
-		statuses = append(statuses, KeyStatus{key, r.statusOf(key)})
+	for _, q := range r.queries {
+		statuses = append(statuses, r.answer(q))
 	}
 	firstDue, _ := x.FirstDue()
 	return Checkpoint{
@@ -334,7 +334,8 @@ func (r *Round) finish(key Key, e Entry, state State) {
 	case ok && state == Delivered:
 		finished.Status, finished.Claim = StatusQueued, claim
 	case ok:
-		r.statuses = append(r.statuses, KeyStatus{key, StatusCanceled})
+		finished.CanceledToken = claim.Token
+		r.statuses = append(r.statuses, KeyStatus{key, StatusCanceled, claim.Token})
 	}
 	r.write(key, &finished)
 }
