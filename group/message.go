@@ -170,7 +170,12 @@ type (
 	}
 
 	// ListRequest requests the groups stored in one partition of __consumer_offsets.
-	ListRequest struct{ Partition partition.PartitionID }
+	ListRequest struct {
+		Partition partition.PartitionID
+		// Complete makes the request fail unless all groups have a coordinator. Only Apache Kafka needs that,
+		// because it lists the others without an error.
+		Complete bool
+	}
 	// ListResponse lists the group names in sorted order.
 	ListResponse struct {
 		Code   partition.Code
@@ -474,13 +479,23 @@ func decodeMember(r *wire.Reader) MemberInfo {
 }
 
 // Encode appends the message to w.
-func (m *ListRequest) Encode(w *wire.Writer) { w.Int32(int32(m.Partition)) }
+func (m *ListRequest) Encode(w *wire.Writer) {
+	w.Int32(int32(m.Partition))
+	if m.Complete {
+		w.Field(1, func(w *wire.Writer) { w.Bool(true) })
+	}
+}
 
 // DecodeListRequest decodes a whole message.
 func DecodeListRequest(b []byte) (ListRequest, error) {
 	r := wire.NewReader(b)
 	m := ListRequest{Partition: partition.PartitionID(r.Int32())}
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Complete = r.Bool()
+		}
+	})
+	return m, err
 }
 
 // Encode appends the message to w.

@@ -21,7 +21,7 @@ type Subscription struct {
 
 // Subscriptions describes all groups that the client can list, except those of schedulers. The view should be current.
 func (gc GroupClient) Subscriptions(ctx context.Context) ([]Subscription, error) {
-	names, err := gc.Names(ctx)
+	names, err := gc.CompleteNames(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -46,13 +46,13 @@ func readCommits(ctx context.Context, r *cluster.Router) ([]archive.Commit, erro
 	return slices.SortedFunc(slices.Values(slices.Concat(byGroup...)), archive.Commit.Compare), nil
 }
 
-// listGroups is [cluster.GroupClient.Names] in one round trip.
+// listGroups is [cluster.GroupClient.CompleteNames] in one round trip.
 func listGroups(ctx context.Context, r *cluster.Router) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	t, known := r.View.Topic(topics.Offsets)
 	if !known || r.IsKafka() {
-		return r.Groups().Names(ctx)
+		return r.Groups().CompleteNames(ctx)
 	}
 	names := make([][]string, len(t.Partitions))
 	g, ctx := errgroup.WithContext(ctx)

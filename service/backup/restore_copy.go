@@ -44,7 +44,7 @@ func (p *plan) positionGroupsAfterCopies(ctx context.Context) error {
 	if len(copies) == 0 {
 		return nil
 	}
-	names, err := p.router.Groups().Names(ctx)
+	names, err := p.router.Groups().CompleteNames(ctx)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func (g *groupCopy) equal(other *groupCopy) bool {
 // describeGroups describes all groups of the source cluster. Afterwards, the router's view has all
 // topics that they refer to.
 func describeGroups(ctx context.Context, r *cluster.Router) ([]group.Info, error) {
-	names, err := r.Groups().Names(ctx)
+	names, err := r.Groups().CompleteNames(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("source cluster: %w", err)
 	}

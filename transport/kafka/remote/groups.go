@@ -320,17 +320,3 @@ func (l *clusterConn) sendOffsetFetch(ctx context.Context, r offsets.FetchReques
 	}
 	return result, nil
 }
-
-func (l *clusterConn) listGroups(ctx context.Context, _ group.ListRequest) (group.ListResponse, error) {
-	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, l.client) // franz-go queries all brokers
-	if err != nil {
-		return group.ListResponse{}, err
-	}
-	result := group.ListResponse{Code: toSamsaErrorCode(resp.ErrorCode)}
-	for _, g := range resp.Groups {
-		result.Groups = append(result.Groups, g.Group)
-	}
-	slices.Sort(result.Groups)
-	result.Groups = slices.Compact(result.Groups) // two brokers list a group while its coordinator moves
-	return result, nil
-}
