@@ -239,12 +239,18 @@ func isTimeout(err error) bool {
 	return ok && t.Timeout()
 }
 
+// samsaPrefaceAsSize is "SMSA", with which a connection of package tcp begins.
+const samsaPrefaceAsSize = 0x534d5341
+
 // readRequest reads and decodes a request of n bytes whose size prefix has been read, and reserves
 // memory for it. It also returns the request's correlation ID.
 func (c *conn) readRequest(ctx context.Context, n int) (kmsg.Request, [4]byte, error) {
 	limit := maxProduceBytes
 	if !c.auth.authenticated {
 		limit = maxPreAuthBytes
+	}
+	if n == samsaPrefaceAsSize {
+		return nil, [4]byte{}, errors.New("the client is one of Samsa, and this is the port for Kafka's clients; let it dial the broker's own address")
 	}
 	if n < minHeaderSize || n > limit {
 		return nil, [4]byte{}, fmt.Errorf("request of %d bytes; %d to %d are served: is this a client of Kafka, and does it use TLS as Config.TLS says?", n, minHeaderSize, limit)

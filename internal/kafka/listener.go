@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/deadlines"
 	"github.com/samsalog/samsa/internal/base/fetchbudget"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/sysmem"
@@ -246,7 +247,7 @@ func (l *Listener) acceptLoop() {
 			backoff = min(2*backoff, time.Second)
 		default:
 			backoff = time.Millisecond
-			l.startConn(c)
+			l.startConn(deadlines.Ensure(c))
 		}
 	}
 }

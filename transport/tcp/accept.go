@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/deadlines"
 	"github.com/samsalog/samsa/internal/base/sleep"
 )
 
@@ -28,6 +29,7 @@ func (n *node) acceptLoop() {
 		switch {
 		case err == nil:
 			backoff = 0
+			raw = deadlines.Ensure(raw)
 			if n.trackHandshake(raw) {
 				n.wg.Go(func() { n.serveConn(raw) })
 			}

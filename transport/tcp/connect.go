@@ -63,6 +63,9 @@ func (n *node) connect(ctx context.Context, key connKey, target string, limit ti
 	return nil, &dialError{kind: transport.ErrRefused, cause: err}
 }
 
+// kafkaPortHint is for a peer that hangs up after the preface, as Kafka does after a request that seems too large.
+const kafkaPortHint = "if this is a port for Kafka's clients, dial the broker's own address instead, or reach Apache Kafka with package transport/kafka/remote"
+
 // exchangePrefaces performs the dialing side of the preface exchange over conn, which is either raw
 // itself or a TLS connection on top of raw.
 func (n *node) exchangePrefaces(raw, conn net.Conn, key connKey) (*outgoingConn, error) {
@@ -75,9 +78,9 @@ func (n *node) exchangePrefaces(raw, conn net.Conn, key connKey) (*outgoingConn,
 	case isCertificateAlert(err): // in TLS 1.3, a client learns of the rejection only on its first read
 		return nil, handshakeError(err)
 	case err != nil && n.tcp.cfg.TLS == nil:
-		return nil, fmt.Errorf("no answer of a Samsa node; if the node uses TLS, set Config.TLS here too: %w", err)
+		return nil, fmt.Errorf("no answer of a Samsa node; if the node uses TLS, set Config.TLS here too; %s: %w", kafkaPortHint, err)
 	case err != nil:
-		return nil, fmt.Errorf("no answer of a Samsa node: %w", err)
+		return nil, fmt.Errorf("no answer of a Samsa node; %s: %w", kafkaPortHint, err)
 	}
 	if reply.refusalText != "" {
 		return nil, fmt.Errorf("the node refuses the connection: %s", reply.refusalText)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/callback"
+	"github.com/samsalog/samsa/internal/base/deadlines"
 	"github.com/samsalog/samsa/internal/base/sysmem"
 	"github.com/samsalog/samsa/transport"
 )
@@ -34,6 +35,8 @@ type Config struct {
 	// returns a [*net.DNSError] without IsNotFound, it is called again with the remote IP address
 	// and port of the last connection to addr that worked. That does not happen if the port differs
 	// from the one in addr, as it does with a proxy.
+	//
+	// Its connections, like those of Listener, need not support deadlines.
 	//
 	// If nil, addr is dialed over TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -193,7 +196,7 @@ func (t *TCP) dialCustom(ctx context.Context, addr string) (conn net.Conn, err e
 		conn.Close()
 		return nil, requireLoopback(at.String())
 	}
-	return conn, nil
+	return deadlines.Ensure(conn), nil
 }
 
 // loopbackOnly reports whether connections are restricted to the loopback interface.
