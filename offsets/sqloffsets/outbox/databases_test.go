@@ -129,6 +129,10 @@ func testPrivileges(f *fixture, db sqltest.Database) {
 	defer restricted.Close()
 	f.outbox, err = New(restricted, f.outbox.cfg)
 	require.NoError(f, err)
+	require.NoError(f, f.outbox.CreateTables(f.Context()))
+	f.exec("ALTER TABLE samsa_outbox_relay RENAME TO absent")
+	require.ErrorContains(f, f.outbox.CreateTables(f.Context()), "permission denied")
+	f.exec("ALTER TABLE absent RENAME TO samsa_outbox_relay")
 	for kept := range 2 {
 		stop := f.relay(f.outbox)
 		f.publish("orders k a")

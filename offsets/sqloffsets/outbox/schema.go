@@ -176,7 +176,7 @@ func (o *Outbox) Schema(ctx context.Context) (string, error) {
 }
 
 // CreateTables creates the tables samsa_outbox and samsa_outbox_relay if they do not exist. Several
-// processes may call it concurrently.
+// processes may call it concurrently. If they exist, it needs no privilege to create them.
 func (o *Outbox) CreateTables(ctx context.Context) error {
 	d, err := o.detectDialect(ctx, o.db)
 	if err != nil {
@@ -187,9 +187,20 @@ func (o *Outbox) CreateTables(ctx context.Context) error {
 		if _, err = sqlconn.Exec(ctx, o.db, statement); err != nil { // PostgreSQL fails if another process wins the race
 			_, err = sqlconn.Exec(ctx, o.db, statement)
 		}
-		if err != nil {
+		if err != nil && !o.hasTables(ctx, d) { // servers check the privilege before the existence
 			return fmt.Errorf("outbox: create tables: %w", err)
 		}
 	}
 	return nil
+}
+
+// hasTables reports whether both tables exist. A user that only adds records may be unable to read them, so
+// on PostgreSQL it asks the catalog.
+func (o *Outbox) hasTables(ctx context.Context, d *dialect) bool {
+	query := "SELECT count(*) = 0 FROM samsa_outbox, samsa_outbox_relay WHERE 1 = 0"
+	if d == &postgres {
+		query = "SELECT to_regclass('samsa_outbox') IS NOT NULL AND to_regclass('samsa_outbox_relay') IS NOT NULL"
+	}
+	var exist bool
+	return o.db.QueryRowContext(ctx, query).Scan(&exist) == nil && exist
 }

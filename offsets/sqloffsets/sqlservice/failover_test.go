@@ -32,6 +32,7 @@ const (
 func TestFailoverOnPostgreSQL(t *testing.T) {
 	t.Parallel()
 	t.Run("pgx", func(t *testing.T) { testFailoverOnPostgreSQL(t, "pgx", "read only connection") })
+	t.Run("pgx with OpenDB2", func(t *testing.T) { testFailoverOnPostgreSQL(t, sqltest.PgxConnect2, "read only connection") })
 	t.Run("pq", func(t *testing.T) { testFailoverOnPostgreSQL(t, "postgres", "server is in hot standby mode") })
 }
 

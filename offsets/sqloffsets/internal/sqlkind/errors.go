@@ -65,9 +65,9 @@ func IsSerializableOnStandby(err error) bool {
 // IsRejectedAsReadOnly reports whether pgx or lib/pq has closed a new connection, because its
 // target_session_attrs require the primary.
 func IsRejectedAsReadOnly(err error) bool {
-	return hasText(err, "ValidateConnect failed: read only connection",
-		"ValidateConnect failed: server is in standby mode") ||
-		hasCause(err, "session is read-only", "server is in hot standby mode")
+	return hasCause(err, "read only connection", "server is in standby mode") || // pgx
+		hasCause(err, "session is read-only", "server is in hot standby mode") ||
+		hasText(err, "ValidateConnect failed: read only connection", "ValidateConnect failed: server is in standby mode")
 }
 
 // IsUnknownSavepoint recognizes that error of MySQL.

@@ -70,11 +70,13 @@ func TestRefusedBeginIsReadOnlyInAnyLanguage(t *testing.T) {
 	assert.False(t, IsReadOnly(ExplainBegin(&pq.Error{Code: "57P01"})))
 }
 
-func TestIsRejectedAsReadOnlyMatchesWholeErrorsOfPQ(t *testing.T) {
+func TestIsRejectedAsReadOnlyMatchesWholeErrors(t *testing.T) {
 	secondHost := fmt.Errorf("connecting to b:5432: %w", errors.New("server is in hot standby mode"))
 	for err, want := range map[error]bool{
 		errors.New("session is read-only"):                        true,
 		errors.Join(errors.New("connection refused"), secondHost): true,
+		fmt.Errorf("connect: %w", pgconn.ErrReadOnlyConnection):   true,
+		fmt.Errorf("connect: %w", pgconn.ErrStandbyConnection):    true,
 		errors.New("the customer's session is read-only"):         false,
 
 		nil: false,

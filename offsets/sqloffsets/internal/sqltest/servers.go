@@ -5,6 +5,8 @@ package sqltest
 import (
 	"cmp"
 	"context"
+	"database/sql"
+	"database/sql/driver"
 	"os"
 	"os/exec"
 	"os/user"
@@ -16,8 +18,8 @@ import (
 	"time"
 
 	_ "github.com/go-sql-driver/mysql" // registers the driver
-	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver
-	_ "github.com/lib/pq"              // registers the driver
+	"github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq" // registers the driver
 	"github.com/stretchr/testify/require"
 )
 
@@ -44,11 +46,12 @@ type Driver struct {
 func (d Driver) String() string { return d.Database + " with " + d.Name }
 
 // Drivers returns the two most used drivers of each database, but MariaDB has only one in common use.
-// The build tag libsqlite3 adds the second one of SQLite.
+// pgx has two ways to connect, whose errors differ. The build tag libsqlite3 adds the second one of SQLite.
 func Drivers() []Driver {
 	return append([]Driver{
 		{"SQLite", "modernc", SQLite},
 		{"PostgreSQL", "pgx", Postgres},
+		{"PostgreSQL", PgxConnect2, postgresWithConnect2},
 		{"PostgreSQL", "pq", postgresWithPQ},
 		{"MariaDB", "mysql", MariaDB},
 	}, cgoDrivers...)
@@ -58,6 +61,32 @@ func Drivers() []Driver {
 func Postgres(t testing.TB) Database {
 	t.Helper()
 	db, _ := startPostgres(t, "pgx", initPostgres(t))
+	return db
+}
+
+// PgxConnect2 is the name of a driver whose connections are those of [stdlib.OpenDB2].
+const PgxConnect2 = "pgx-connect2"
+
+type connect2Driver struct{}
+
+func (connect2Driver) OpenConnector(source string) (driver.Connector, error) {
+	return connect2Connector{stdlib.GetConnector2(source, stdlib.Options2{})}, nil
+}
+
+func (connect2Driver) Open(source string) (driver.Conn, error) {
+	return stdlib.GetConnector2(source, stdlib.Options2{}).Connect(context.Background())
+}
+
+// A connect2Connector names this driver instead of pgx's own, through which an [Endpoint] would connect the other way.
+type connect2Connector struct{ driver.Connector }
+
+func (connect2Connector) Driver() driver.Driver { return connect2Driver{} }
+
+func init() { sql.Register(PgxConnect2, connect2Driver{}) } //nolint:gochecknoinits // like the other drivers
+
+func postgresWithConnect2(t testing.TB) Database {
+	t.Helper()
+	db, _ := startPostgres(t, PgxConnect2, initPostgres(t))
 	return db
 }
 
@@ -81,11 +110,11 @@ func initPostgres(t testing.TB) (dir string) {
 	return dir
 }
 
-func startPostgres(t testing.TB, driver, dir string) (db Database, stop func()) {
+func startPostgres(t testing.TB, driverName, dir string) (db Database, stop func()) {
 	t.Helper()
 	server := serverCommand(t, dir, findProgram("postgres"), "-D", "data", "-k", dir, "-h", "", "-F")
 	stop = startServer(t, server, syscall.SIGINT)
-	return connect(t, driver, "host="+dir+" user=samsa dbname=postgres sslmode=disable"), stop
+	return connect(t, driverName, "host="+dir+" user=samsa dbname=postgres sslmode=disable"), stop
 }
 
 func serverDir(t testing.TB) string {
@@ -109,9 +138,9 @@ func startServer(t testing.TB, server *exec.Cmd, stopSignal os.Signal) (stop fun
 }
 
 // connect opens a database, and waits until its server responds.
-func connect(t testing.TB, driver, source string) Database {
+func connect(t testing.TB, driverName, source string) Database {
 	t.Helper()
-	db := open(t, driver, source)
+	db := open(t, driverName, source)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for db.PingContext(ctx) != nil {
