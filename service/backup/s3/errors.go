@@ -1,10 +1,12 @@
 package s3
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
+	"slices"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -16,6 +18,13 @@ func isNoSuchKey(err error) bool {
 	return resp.Code == minio.NoSuchKey && resp.XMLName.Local != ""
 }
 
+// isWrongRegion recognizes Amazon's responses to a request at the endpoint of another region, or with a signature for
+// one. The response to a HEAD request has no code.
+func isWrongRegion(resp minio.ErrorResponse) bool {
+	codes := []string{"AuthorizationHeaderMalformed", "IllegalLocationConstraintException", "InvalidRegion"}
+	return resp.StatusCode == http.StatusMovedPermanently || slices.Contains(codes, resp.Code) && resp.Region != ""
+}
+
 func (s *store) pathError(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: "s3://" + s.bucket + "/" + s.prefix + name, Err: err}
 }
@@ -23,6 +32,9 @@ func (s *store) pathError(op, name string, err error) error {
 // requestError describes a failed request. The result matches neither fs.ErrExist nor fs.ErrNotExist.
 func (s *store) requestError(op, name string, err error) error {
 	switch resp := minio.ToErrorResponse(err); {
+	case isWrongRegion(resp) && s.region != "" && resp.Region != s.region:
+		err = fmt.Errorf("the bucket is in the region %s, not %s: set region= in the URL or Config.Region, which override $AWS_REGION (%s: %w)",
+			cmp.Or(resp.Region, "that its console shows"), s.region, resp.Code, err)
 	case resp.StatusCode == http.StatusForbidden || resp.Code == "ExpiredToken" || resp.Code == "InvalidToken":
 		s.creds.Expire() // they may have been rotated
 		// Without s3:ListBucket, Amazon S3 also responds like this for a missing object.

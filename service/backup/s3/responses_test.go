@@ -52,6 +52,15 @@ func TestCreateGivesUpAfterManyConflicts(t *testing.T) {
 	require.NotErrorIs(t, err, fs.ErrExist)
 }
 
+func TestErrorNamesTheRegionOfTheBucket(t *testing.T) {
+	for status, code := range map[int]string{http.StatusMovedPermanently: "PermanentRedirect", http.StatusBadRequest: "AuthorizationHeaderMalformed"} {
+		requireAllCallsFail(t, scriptedStore(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Amz-Bucket-Region", "eu-north-1")
+			writeError(w, status, code)
+		}), "the bucket is in the region eu-north-1, not us-east-1: set region=")
+	}
+}
+
 func TestOtherWebServerDoesNotLookEmpty(t *testing.T) {
 	requireAllCallsFail(t, scriptedStore(t, http.NotFound), "check the endpoint")
 	requireAllCallsFail(t, scriptedStore(t, func(w http.ResponseWriter, _ *http.Request) {

@@ -43,10 +43,11 @@ func New(cfg Config) (backup.Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	region := cmp.Or(cfg.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
 		Creds:      creds,
 		Secure:     endpoint.Scheme == "https",
-		Region:     cmp.Or(cfg.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		Region:     region,
 		Transport:  newTransport(cfg.TLS),
 		MaxRetries: 2, // the second attempt follows a redirection to the bucket's region; callers retry the rest
 	})
@@ -57,13 +58,14 @@ func New(cfg Config) (backup.Store, error) {
 	if endpoint.Host != amazonHost {
 		name.RawQuery = "endpoint=" + strings.TrimPrefix(endpoint.String(), "https://")
 	}
-	return &store{client: client, creds: creds, bucket: cfg.Bucket, prefix: prefix, name: name.String()}, nil
+	return &store{client: client, creds: creds, bucket: cfg.Bucket, region: region, prefix: prefix, name: name.String()}, nil
 }
 
 type store struct {
 	client *minio.Core
 	creds  *credentials.Credentials
 	bucket string
+	region string // empty if the client asks the server
 	prefix string // empty, or ends with a slash
 	name   string
 
