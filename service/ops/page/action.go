@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
@@ -72,6 +73,7 @@ func (p *server) serveAction(ctx context.Context, w http.ResponseWriter, r *http
 	a := Action{Kind: Kind(form.Get("action")), Group: form.Get("group"), Topic: form.Get("topic"), Member: form.Get("member"), Transaction: form.Get("transaction")}
 	o := p.submissions.once(form, func() outcome {
 		o, err := p.performAction(ctx, r, a)
+		o.At = time.Now()
 		if err != nil {
 			return p.submissions.fail(form, o, err)
 		}
@@ -98,7 +100,7 @@ func (p *server) viewAfter(a Action, o outcome, from query) query {
 	succeeded := o.Error == ""
 	switch {
 	case a.Kind == SendBack, a.Kind == Drop:
-		return list("letters", "name", "key", "from")
+		return list("letters", "name", "key", "before")
 	case a.Kind == RunJob, a.Kind == CancelJob:
 		return list("jobs", "state", "id", "after")
 	case a.Kind == SendRecord && succeeded && p.ShowRecords:

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,6 +52,7 @@ func TestDeadLettersCanBeRequeuedAndDroppedFromUI(t *testing.T) {
 		actions := s.allowActions()
 		ids := regexp.MustCompile(`name="letter" value="([^"]+@[^"]+)"`).FindAllStringSubmatch(s.get(200, "letters", "mail"), -1)
 		require.Len(s, ids, 5)
+		slices.Reverse(ids)
 		require.Equal(s, http.StatusBadRequest, s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}}).Code)
 		resp := s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}, "letter": {ids[0][1], ids[3][1]}})
 		require.Equal(s, http.StatusSeeOther, resp.Code, resp.Body.String())
@@ -120,7 +122,7 @@ func TestGroupMembersAreShownAndCanBeEvicted(t *testing.T) {
 		require.Contains(t, s.get(200, "group", "mail"), `<option value="`+info.Members[0].ID+`">&lt;mail&gt;-0 `)
 		resp := s.post("?group=mail", evict)
 		require.Equal(t, http.StatusSeeOther, resp.Code, resp.Body.String())
-		require.Equal(t, "?group=mail&outcome=evict-member", resp.Header().Get("Location"))
+		require.Regexp(t, `^\?at=\d+&group=mail&outcome=evict-member$`, resp.Header().Get("Location"))
 		require.Equal(t, []page.Action{{Kind: page.EvictMember, Group: "mail", Member: info.Members[0].ID}}, *actions)
 		require.Contains(t, s.get(200, "group", "mail"), "0 members")
 		require.Equal(t, http.StatusNotFound, s.post("?group=mail", evict).Code)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -100,11 +101,12 @@ func (s *letterSite) requireSameAsLetters() int {
 		require.NoError(s, err)
 		want = append(want, l.ID())
 	}
+	slices.Reverse(want)
 	html := s.get(200, "letters", "mail")
 	require.Equal(s, want[:min(len(want), 100)], letterIDsIn(html))
 	require.Contains(s, html, fmt.Sprintf(`"facts">%d dead letter`, len(want)))
 	if len(want) > 0 {
-		require.Contains(s, html, fmt.Sprintf(`name="last" value="%s"`, want[len(want)-1]))
+		require.Contains(s, html, fmt.Sprintf(`name="last" value="%s"`, want[0]))
 	}
 	return len(want)
 }
@@ -117,8 +119,8 @@ func (s *letterSite) readsDuring(do func()) int64 {
 
 func TestDeadLetterRequestsReadOnlyNewRecords(t *testing.T) {
 	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
-		s.addLetters(0, 200, 1)
-		s.addLetters(200, 400, 100<<10)
+		s.addLetters(0, 200, 100<<10)
+		s.addLetters(200, 400, 1)
 		visit := func() { s.get(200, "letters", "mail") }
 		require.Greater(s, s.readsDuring(visit), int64(15))
 		require.LessOrEqual(s, s.readsDuring(visit), int64(4))

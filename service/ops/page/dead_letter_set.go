@@ -125,6 +125,43 @@ func (s *letterSet) oldest(f letterFilter, from samsa.Offset, n int) (offsets []
 	return offsets
 }
 
+// A letterPage locates a page of dead letters and its neighbours, each by the offset below which it begins. 0
+// stands for the newest page.
+type letterPage struct {
+	Before samsa.Offset
+	Newer  samsa.Offset // valid if Before is not 0
+	Older  samsa.Offset // 0 if there is none
+}
+
+// page returns the ascending offsets of the newest size matches below an offset. If there are none, or no newer ones,
+// it returns the newest page.
+func (s *letterSet) page(f letterFilter, before samsa.Offset, size int) (offsets []samsa.Offset, at letterPage) {
+	end := len(s.ordered)
+	if newer := s.oldest(f, before, size+1); before > 0 && len(newer) > 0 {
+		end = sort.Search(len(s.ordered), func(i int) bool { return s.ordered[i].offset >= before })
+		at.Before = before
+		if len(newer) > size {
+			at.Newer = newer[size]
+		}
+	}
+	matches := f.matcher()
+	for _, e := range slices.Backward(s.ordered[:end]) {
+		if !matches(e) || s.isOutdated(e) {
+			continue
+		}
+		if len(offsets) == size {
+			at.Older = offsets[size-1]
+			break
+		}
+		offsets = append(offsets, e.offset)
+	}
+	if len(offsets) == 0 && at.Before > 0 {
+		return s.page(f, 0, size)
+	}
+	slices.Reverse(offsets)
+	return offsets, at
+}
+
 // count returns the number of matches, and the offset of the newest one if there is any.
 func (s *letterSet) count(f letterFilter) (n int, newest samsa.Offset) {
 	matches := f.matcher()

@@ -34,9 +34,8 @@ type deadLettersPageData struct {
 	Count  int             // of all matches
 	More   bool            // there are too many dead letters to search and count them all
 	LastID string          // ID of the newest match
-	Rows   []deadLetterRow // oldest first
-	From   samsa.Offset    // where this page begins in the dead-letter topic
-	Next   samsa.Offset    // where the next one does, or 0
+	Rows   []deadLetterRow // newest first
+	letterPage
 
 	OfShareGroup bool // they cannot be sent back
 }
@@ -61,7 +60,7 @@ func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 	group := q.Get("letters")
 	l, tabs := deadLettersPageData{Group: group}, group
 	l.letterFilter = letterFilter{Name: strings.TrimSpace(q.Get("name")), Key: q.Get("key")}
-	from := samsa.Offset(max(formNumber(q, "from"), 0))
+	before := samsa.Offset(max(formNumber(q, "before"), 0))
 	if l.Key != "" && !p.ShowRecords {
 		return view{}, errHidden
 	}
@@ -69,32 +68,33 @@ func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 	letters, err := p.letters.read(ctx, group, func(s *letterSet) []samsa.Offset {
 		l.Name = p.resolveLetterName(s, name)
 		count, newest := s.count(l.letterFilter)
-		l.From = from
-		if newest < from { // the page has become empty
-			l.From = 0
-		}
-		offsets := s.oldest(l.letterFilter, l.From, maxDeadLettersPerPage+1)
 		l.Count, l.More = count, s.hasOverflowed()
-		l.Next = 0
-		if len(offsets) <= maxDeadLettersPerPage {
-			return offsets
+		var offsets []samsa.Offset
+		offsets, l.letterPage = s.page(l.letterFilter, before, maxDeadLettersPerPage)
+		if l.Before > 0 {
+			offsets = append(offsets, newest)
 		}
-		l.Next = offsets[maxDeadLettersPerPage]
-		return append(offsets[:maxDeadLettersPerPage], newest)
+		return offsets
 	})
 	if err != nil {
 		return view{}, err
 	}
-	for i, found := range letters {
-		if l.LastID = found.ID(); i == maxDeadLettersPerPage {
-			break
-		}
+	if len(letters) > 0 {
+		l.LastID = letters[len(letters)-1].ID()
+	}
+	if l.Before > 0 && len(letters) > 0 { // the topic may have been deleted since pick was called
+		letters = letters[:len(letters)-1]
+	}
+	for _, found := range slices.Backward(letters) {
 		if !p.ShowRecords {
 			found.Record, found.Error = withoutContents(found.Record), ""
 		}
 		row := deadLetterRow{Letter: found, ID: found.ID(), Value: newRecordRow(found.Record)}
 		start := truncateUTF8([]byte(found.Error), errorPreviewBytes)
-		row.ErrorPreview, row.ErrorRemainder = escapeLine(start), escapeLine(found.Error[len(start):])
+		row.ErrorPreview, row.ErrorRemainder = escapeMultiline(start), escapeMultiline(found.Error[len(start):])
+		if len(found.Record.Value) > 0 { // a share group's letter lacks a value that is too large, which its source may still have
+			row.Value.LetterGroup, row.Value.LetterID = group, row.ID
+		}
 		l.Rows = append(l.Rows, row)
 	}
 	if slices.ContainsFunc(l.Rows, func(r deadLetterRow) bool { return deadletter.IsOfShareGroup(string(r.Reason)) }) {
@@ -103,8 +103,8 @@ func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 		}
 	}
 	title := "Dead letters of " + group
-	if l.From > 0 {
-		title += ", later page"
+	if l.Before > 0 {
+		title += ", older page"
 	}
 	return view{TemplateName: "letters", Title: title, Group: tabs, Data: l}, nil
 }
@@ -134,4 +134,16 @@ func formatDeadLetterReason(l deadLetterRow) string {
 		return fmt.Sprintf("%d attempts", l.Attempts)
 	}
 	return escapeLine(string(l.Reason))
+}
+
+// findLetterRecord returns the record in a group's dead letter.
+func (p *server) findLetterRecord(ctx context.Context, group, id string) (samsa.Record, error) {
+	letters, err := p.findDeadLetters(ctx, group, []string{id})
+	if err != nil {
+		return samsa.Record{}, err
+	}
+	if len(letters) == 0 {
+		return samsa.Record{}, fmt.Errorf("the dead letter %.300s has been dropped or sent back: %w", id, samsa.ErrOutOfRange)
+	}
+	return letters[0].Record, nil
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,7 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-var nextPagePattern = regexp.MustCompile(`href="([^"]+)">Next page`)
+var nextPagePattern = regexp.MustCompile(`href="([^"]+)">Older`)
 
 // allPages returns the IDs on each page of a list of dead letters.
 func (s *letterSite) allPages(link string) (pages [][]string) {
@@ -37,7 +38,7 @@ func TestDeadLetterPagesCoverEachMatchOnce(t *testing.T) {
 		require.Len(s, s.allPages("?letters=mail"), 1)
 		require.NotContains(s, s.get(200, "letters", "mail"), `name="all"`, "the header's box covers them")
 		s.addLetters(100, 101, 1)
-		require.Equal(s, []string{letterID(100)}, s.allPages("?letters=mail")[1])
+		require.Equal(s, []string{letterID(0)}, s.allPages("?letters=mail")[1])
 
 		s.addLetters(101, 400, 1)
 		s.dropElsewhere(4)
@@ -47,7 +48,45 @@ func TestDeadLetterPagesCoverEachMatchOnce(t *testing.T) {
 				want = append(want, letterID(offset))
 			}
 		}
+		slices.Reverse(want)
 		require.Equal(s, [][]string{want[:100], want[100:]}, s.allPages("?letters=mail&key=key+1"))
+	})
+}
+
+func TestDeadLetterPagesLinkToTheNewerOnes(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 250, 1)
+		newer := regexp.MustCompile(`href="([^"]+)">Newer`)
+		for before, want := range map[string]struct {
+			first     int
+			newerLink string
+		}{
+			"50":  {49, "?letters=mail&name=&key=&before=150"},
+			"149": {148, "?letters=mail&name=&key=&before=249"},
+			"150": {149, "?letters=mail&name=&key="},
+			"250": {249, ""},
+		} {
+			view, link := s.get(200, "letters", "mail", "before", before), ""
+			if match := newer.FindStringSubmatch(view); match != nil {
+				link = html.UnescapeString(match[1])
+			}
+			require.Equal(s, letterID(want.first), letterIDsIn(view)[0], before)
+			require.Equal(s, want.newerLink, link, before)
+			require.Contains(s, view, `name="last" value="`+letterID(249))
+		}
+		s.dropElsewhere(0)
+		require.Equal(s, letterID(249), letterIDsIn(s.get(200, "letters", "mail", "before", "1"))[0], "the page has become empty")
+	})
+}
+
+func TestValueOfADeadLetterIsDownloadedOnlyWhileItExistsAndIsShown(t *testing.T) {
+	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
+		s.addLetters(0, 2, 5)
+		s.dropElsewhere(1)
+		require.Len(s, s.get(200, "letters", "mail", "value", "", "name", letterID(0)), 5)
+		require.Contains(s, s.get(404, "letters", "mail", "value", "", "name", letterID(1)), "dropped or sent back")
+		s.Handler = page.New(page.Config{Client: s.client})
+		s.get(403, "letters", "mail", "value", "", "name", letterID(0))
 	})
 }
 
@@ -74,6 +113,7 @@ func TestDeadLettersAreFoundByNameOrKey(t *testing.T) {
 			"key=ann":               {"orders/1@17", "orders2/1@17"},
 			"key=ann&name=orders2":  {"orders2/1@17"},
 		} {
+			slices.Reverse(want)
 			require.Equal(s, want, letterIDsIn(s.followLink(200, "?letters=mail&"+query)), query)
 		}
 	})
@@ -95,11 +135,11 @@ func TestKeysOfDeadLettersCannotBeGuessedWhileHidden(t *testing.T) {
 func TestHeaderBoxCoversOnlyTheRowsShown(t *testing.T) {
 	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
 		s.addLetters(0, 250, 1)
-		form := formIn(s.get(200, "letters", "mail", "from", "100"), page.Drop)
+		form := formIn(s.get(200, "letters", "mail", "before", "150"), page.Drop)
 		form.Set("rows", "on")
-		view := s.outcomeOf("?letters=mail&from=100", form)
+		view := s.outcomeOf("?letters=mail&before=150", form)
 		require.Contains(s, view, "Dropped 100 dead letters.")
-		require.Equal(s, letterID(200), letterIDsIn(view)[0], "the view keeps its page")
+		require.Equal(s, letterID(49), letterIDsIn(view)[0], "the view keeps its page")
 		require.Equal(s, 150, s.requireSameAsLetters())
 	})
 }
@@ -161,23 +201,23 @@ func TestInterruptedActionSaysHowManyItHasChanged(t *testing.T) {
 func TestEmptiedLastPageOfDeadLettersShowsTheFirst(t *testing.T) {
 	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
 		s.addLetters(0, 103, 1)
-		form := formIn(s.get(200, "letters", "mail", "from", "100"), page.Drop)
+		form := formIn(s.get(200, "letters", "mail", "before", "3"), page.Drop)
 		form.Set("rows", "on")
-		view := s.outcomeOf("?letters=mail&from=100", form)
+		view := s.outcomeOf("?letters=mail&before=3", form)
 		require.Contains(s, view, "Dropped 3 dead letters.")
 		require.Len(s, letterIDsIn(view), 100)
-		require.NotContains(s, view, "First page")
-		require.NotContains(s, view, "later page")
+		require.NotContains(s, view, "Newer")
+		require.NotContains(s, view, "older page")
 	})
 }
 
 func TestLaterPageOfDeadLettersIsLabeled(t *testing.T) {
 	withLetterSite(t, samsa.TopicConfig{}, func(s *letterSite) {
 		s.addLetters(0, 103, 1)
-		require.NotContains(s, s.get(200, "letters", "mail"), "later page")
-		view := s.get(200, "letters", "mail", "from", "100")
-		require.Contains(s, view, "<h1>Dead letters of mail, later page</h1>")
-		require.Contains(s, view, "103 dead letters; 3 shown on this later page")
+		require.NotContains(s, s.get(200, "letters", "mail"), "older page")
+		view := s.get(200, "letters", "mail", "before", "3")
+		require.Contains(s, view, "<h1>Dead letters of mail, older page</h1>")
+		require.Contains(s, view, "103 dead letters; 3 shown on this older page")
 	})
 }
 

@@ -1,24 +1,30 @@
 package page
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/jobs"
 )
 
 // An outcome says what an action has done. It travels in the address of the view that follows, so that every
 // instance can show it. It has only codes and numbers, so a link cannot put text on the page.
 type outcome struct {
-	Code     string   // selects the message; empty if nothing is known to have been done
-	Numbers  [3]int64 // of that message
-	KeptIDs  bool     // the ID of a discarded job stays in use
-	Repeated bool     // the form had already been submitted
+	Code     string    // selects the message; empty if nothing is known to have been done
+	Numbers  [3]int64  // of that message
+	KeptIDs  bool      // the ID of a discarded job stays in use
+	Repeated bool      // the form had already been submitted
+	At       time.Time // of the action, to the second; zero if the address lacks it
 
 	Error     errorClass // empty after a success
 	FailureID string     // known only to the instance that has performed the action
@@ -59,6 +65,7 @@ const (
 	repeatedParam = "repeated"
 	errorParam    = "error"
 	failureParam  = "failure"
+	timeParam     = "at"
 )
 
 // addTo adds the outcome to the query of a view.
@@ -73,6 +80,9 @@ func (o outcome) addTo(q query) {
 			q.Set(param, "1")
 		}
 	}
+	if !o.At.IsZero() {
+		q.Set(timeParam, strconv.FormatInt(o.At.Unix(), 10))
+	}
 	if o.Numbers != [3]int64{} {
 		for _, n := range o.Numbers {
 			q.Add(numberParam, strconv.FormatInt(n, 10))
@@ -85,6 +95,9 @@ func parseOutcome(q query) outcome {
 		Code: q.Get(codeParam), KeptIDs: q.Has(keptIDsParam), Repeated: q.Has(repeatedParam),
 		Error: errorClass(q.Get(errorParam)), FailureID: q.Get(failureParam),
 	}
+	if seconds := formNumber(q, timeParam); seconds > 0 {
+		o.At = time.Unix(seconds, 0)
+	}
 	numbers := q[numberParam]
 	for i := range min(len(numbers), len(o.Numbers)) {
 		o.Numbers[i], _ = strconv.ParseInt(numbers[i], 10, 64) // only an edited address has other text
@@ -95,7 +108,7 @@ func parseOutcome(q query) outcome {
 // withoutOutcome returns a copy of q for a link, which must not show the outcome again.
 func withoutOutcome(q query) query {
 	q = maps.Clone(q)
-	for _, param := range []string{codeParam, numberParam, keptIDsParam, repeatedParam, errorParam, failureParam} {
+	for _, param := range []string{codeParam, numberParam, keptIDsParam, repeatedParam, errorParam, failureParam, timeParam} {
 		q.Del(param)
 	}
 	return q
@@ -107,8 +120,8 @@ const listMayLag = " The list may take a few seconds to follow."
 var fixedMessages = map[string]badge{
 	string(DeleteGroup):      {"The group and its offsets are deleted.", toneGood},
 	string(EvictMember):      {"The member is evicted, and its partitions go to the others.", toneGood},
-	string(PauseGroup):       {"The group is paused.", toneGood},
-	string(ResumeGroup):      {"The group is resumed.", toneGood},
+	string(PauseGroup):       {"The group was paused.", toneGood},
+	string(ResumeGroup):      {"The group was resumed.", toneGood},
 	string(AbortTransaction): {"The transaction is aborted.", toneGood},
 	string(RunCron):          {"A run was requested. It starts as soon as no other one is in progress.", toneGood},
 
@@ -161,10 +174,11 @@ func deadLettersMessage(verb string, done, gone int64) badge {
 // An outcomeView is an outcome prepared for display.
 type outcomeView struct {
 	outcome
-	Message badge
-	Failure string
-	Input   query // the fields of the form that has failed, if this instance remembers them
-	status  int   // of that failure, or 0
+	Message      badge
+	AwaitsResume bool // the action has made jobs due in a group that is paused now
+	Failure      string
+	Input        query // the fields of the form that has failed, if this instance remembers them
+	status       int   // of that failure, or 0
 }
 
 // viewOutcome returns the outcome in the address of r. A refresh has none, because it does not update it.
@@ -174,6 +188,10 @@ func (p *server) viewOutcome(r *http.Request) (v outcomeView) {
 	}
 	v.outcome = parseOutcome(r.URL.Query())
 	v.Message = v.message()
+	if slices.Contains([]string{string(RunJob), "run-job-shared", string(RunCron), string(SendBack)}, v.Code) {
+		q := r.URL.Query()
+		v.AwaitsResume = topics.IsPaused(unexported.Router(p.Client).View, cmp.Or(q.Get("jobs"), q.Get("letters"), q.Get("group")))
+	}
 	const elsewhere = " Its cause and your input are unknown here, because another instance of this page has handled it, or this one has forgotten it."
 	switch f, ok := p.submissions.failures.get(v.FailureID); {
 	case ok:

@@ -16,6 +16,8 @@ type recordRow struct {
 	valueView
 	Event          string // the meaning of a binary record of a supporting topic, which Record has in decoded form
 	KeyPlaceholder string // "none" or "empty" if there is no key to show
+
+	LetterGroup, LetterID string // of the dead letter that has the value; empty if it is downloaded from its topic
 }
 
 // A valueView is a record's value prepared for display.

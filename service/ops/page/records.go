@@ -268,29 +268,38 @@ func parseCursor(text string) (map[samsa.PartitionID]samsa.Offset, error) {
 	return stops, nil
 }
 
-// serveValue writes the complete value of one record as an attachment, so that the browser saves it
+// serveValue writes the complete value of one record or dead letter as an attachment, so that the browser saves it
 // instead of rendering it.
 func (p *server) serveValue(ctx context.Context, w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
+	var rec samsa.Record
+	var err error
+	if q := r.URL.Query(); q.Has("letters") {
+		rec, err = p.findLetterRecord(ctx, q.Get("letters"), q.Get("name"))
+	} else {
+		rec, err = p.findRecord(ctx, q)
+	}
+	if err != nil {
+		p.render(w, r, view{}, err)
+		return
+	}
+	name := fmt.Sprintf("%s-%d-%d.bin", rec.Topic, rec.Partition, rec.Offset)
+	h := w.Header()
+	h.Set("Content-Type", "application/octet-stream")
+	h.Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", name))
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cache-Control", "no-store")
+	_, _ = w.Write(rec.Value) // the client may have disconnected
+}
+
+func (p *server) findRecord(ctx context.Context, q query) (samsa.Record, error) {
 	n, err1 := strconv.ParseInt(q.Get("partition"), 10, 32)
 	off, err2 := strconv.ParseInt(q.Get("offset"), 10, 64)
 	if err1 != nil || err2 != nil || n < 0 || off < 0 {
-		p.render(w, r, view{}, inputError("This link is damaged. Begin at the topic again."))
-		return
+		return samsa.Record{}, inputError("This link is damaged. Begin at the topic again.")
 	}
 	topic, at := q.Get("topic"), samsa.Offset(off)
 	for rec, err := range p.Client.Topic(topic).Partition(samsa.PartitionID(n)).Range(ctx, at, at+1) {
-		if err != nil {
-			p.render(w, r, view{}, err)
-			return
-		}
-		h := w.Header()
-		h.Set("Content-Type", "application/octet-stream")
-		h.Set("Content-Disposition", fmt.Sprintf(`attachment; filename="%s-%d-%d.bin"`, topic, n, off))
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Cache-Control", "no-store")
-		_, _ = w.Write(rec.Value) // the client may have disconnected
-		return
+		return rec, err
 	}
-	p.render(w, r, view{}, fmt.Errorf("record %s/%d@%d is not there: %w", topic, n, off, samsa.ErrOutOfRange))
+	return samsa.Record{}, fmt.Errorf("record %s/%d@%d is not there: %w", topic, n, off, samsa.ErrOutOfRange)
 }

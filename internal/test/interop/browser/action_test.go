@@ -289,3 +289,26 @@ func TestActionWithALoginUnderACLs(t *testing.T) {
 	s.posts.Store(0)
 	s.sendAfterAMistake(b)
 }
+
+func TestAddressMayHaveCredentials(t *testing.T) {
+	s := newOperatorSite(t, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != "secret" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="Samsa"`)
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		s.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	b := openTab(t)
+	b.call("Page.navigate", devToolsParams{"url": strings.Replace(server.URL, "//", "//ann:secret@", 1) + "/?topic=orders&tail"}, nil)
+	b.waitForText("New records appear")
+	s.sendOrders(1)
+	b.waitForText(`{"id":"o0"}`)
+
+	b.click("a", "Send a record")
+	b.fillField("value", "tea")
+	b.click("button", "Send")
+	b.waitForText("The record is stored")
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/service"
+	"github.com/samsalog/samsa/service/jobs"
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
@@ -51,7 +52,27 @@ func TestGroupCanBePausedAndResumed(t *testing.T) {
 	b.click("button", "Resume the group")
 	require.Equal(t, "held", <-handled)
 	b.waitForText("Pause handlers…")
+	b.waitForText("The group was resumed.")
+	b.waitForText("This is the outcome of an action at")
+	b.run("void setTimeout(() => history.go(-3))")
+	b.waitFor(`location.search.includes("outcome=pause-group") && !document.querySelector("#outcome")`)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	require.Empty(t, strings.Join(b.errorEvents, "\n"))
+}
+
+func TestRunNowInAPausedGroupSaysThatTheJobWaits(t *testing.T) {
+	s := newOperatorSite(t, 1)
+	s.addDeadLetters(2)
+	b := s.open("?jobs=mail&state=dead")
+	for _, isPaused := range []bool{false, true} {
+		if isPaused {
+			require.NoError(t, jobs.Pause(t.Context(), s.client, "mail"))
+			b.navigate(b.run("location.origin").(string) + "/?jobs=mail&state=dead")
+		}
+		b.click("summary", "Run now…")
+		b.click("button", "Run for this group")
+		b.waitForText("The job is due now.")
+		require.Equal(t, isPaused, b.run(`document.querySelector("#outcome").innerText.includes("nothing runs in it until it is resumed")`))
+	}
 }

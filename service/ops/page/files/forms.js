@@ -1,4 +1,4 @@
-// Posts a form, and blocks it until the response or a failure, because a second click might reach another instance, which does not know its token.
+// Posts a form, and blocks it until the response or a failure, because a second click might reach another instance, which does not know its token. Uses address.js.
 //
 // Over plain HTTP, a browser does not tell the server whether a form comes from the same site, and a reverse
 // proxy may hide the host that the browser uses. So the request has a header that names the host,
@@ -11,7 +11,7 @@ document.addEventListener("submit", async (event) => {
   form.inert = true;
   const body = new URLSearchParams(new FormData(form, event.submitter));
   try {
-    const response = await fetch(location.href, { method: "POST", body, headers: { "Samsa-Host": location.host }, referrerPolicy: "same-origin" });
+    const response = await fetch(addressOf(location.search), { method: "POST", body, headers: { "Samsa-Host": location.host }, referrerPolicy: "same-origin" });
     if (response.redirected) return location.assign(response.url);
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     document.querySelector("main").replaceWith(document.adoptNode(page.querySelector("main")));

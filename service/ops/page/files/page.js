@@ -1,4 +1,4 @@
-// Keeps a live view up to date, unless it is paused, the tab is hidden or text is selected. Uses patch.js, or tail.js for the live tail.
+// Keeps a live view up to date, unless it is paused, the tab is hidden or text is selected. Uses address.js, and patch.js or tail.js for the live tail.
 const pause = document.querySelector("#pause"), connection = document.querySelector("#connection");
 const live = () => document.querySelector("main[data-live]");
 const tail = document.querySelector("#tail");
@@ -8,7 +8,7 @@ async function refresh() {
   const request = ++latestRequest;
   let page, problem = "";
   try {
-    const url = tail ? document.querySelector("#newer").href : location.href;
+    const url = addressOf((tail ? document.querySelector("#newer") : location).search);
     const response = await fetch(url, { headers: { "Samsa-Refresh": "1" }, signal: AbortSignal.timeout(10000) });
     page = new DOMParser().parseFromString(await response.text(), "text/html");
     if (!page.querySelector("main[data-live]")) problem = page.querySelector("main [role=alert]")?.textContent ?? `The server responds with status ${response.status}.`;
