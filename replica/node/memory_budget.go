@@ -16,8 +16,12 @@ import (
 // rejects records like a broker with a full disk.
 
 const (
-	evictionBackoff         = 100 * time.Millisecond // after an attempt that found nothing to evict
-	evictionWarningInterval = time.Minute            // minimum time between warnings
+	// After an attempt that has found nothing to evict, the next waits for ten times its duration, within these
+	// limits. A handler that keeps up commits within milliseconds, and sends wait meanwhile.
+	evictionBackoff    = 5 * time.Millisecond
+	maxEvictionBackoff = 100 * time.Millisecond
+
+	evictionWarningInterval = time.Minute // minimum time between warnings
 )
 
 // evictionState is the state with which an in-memory broker frees memory.
@@ -25,7 +29,7 @@ type evictionState struct {
 	maxSegmentBytes int64 // limits the segment size, because only whole segments are evicted
 
 	lock     chan struct{} // semaphore: guards the fields below; producers wait for it while one of them evicts
-	failedAt time.Time     // when an attempt last found nothing to evict
+	retryAt  time.Time     // see evictionBackoff
 	warnedAt time.Time
 }
 
@@ -66,8 +70,9 @@ func (j *logMaintainer) evictRecords() {
 	s := j.eviction
 	s.lock <- struct{}{}
 	defer func() { <-s.lock }()
+	began := time.Now()
 	if j.diskSpace.Shortage() > 0 { // another producer may have freed memory
-		if time.Since(s.failedAt) < evictionBackoff {
+		if began.Before(s.retryAt) {
 			return
 		}
 		// Waiting until a tenth of a log is new bounds the work of compaction per appended byte.
@@ -78,7 +83,7 @@ func (j *logMaintainer) evictRecords() {
 		deleted := j.deleteOldestSegments(bytes, held)
 		now := time.Now()
 		if !deleted {
-			s.failedAt = now
+			s.retryAt = now.Add(min(max(evictionBackoff, 10*now.Sub(began)), maxEvictionBackoff))
 		} else if now.Sub(s.warnedAt) >= evictionWarningInterval {
 			s.warnedAt = now
 			j.logger.Warn("memory filled up; oldest records deleted", "broker", j.self, "bytes", bytes)

@@ -6,16 +6,22 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 )
 
+// earlyCommitBytes of finished records make the committer run before its tick. A full broker in memory can evict only
+// committed records, and would otherwise take no more than its size in each CommitInterval.
+const earlyCommitBytes = 2 << 20
+
 // tickers wakes the committer and the maintainer, which sleep while all partitions are idle. It is safe
 // for concurrent use.
 type tickers struct {
 	commit, maintenance *idle.Ticker
 	diagnosticsChanged  func() // of the consumer
+
+	finishedBytes int // since the last early commit; guarded by the monitor
 }
 
 func newTickers(commitInterval time.Duration) *tickers {
 	now := time.Now()
-	return &tickers{idle.NewTicker(now, commitInterval), idle.NewTicker(now, maintenanceInterval), func() {}}
+	return &tickers{commit: idle.NewTicker(now, commitInterval), maintenance: idle.NewTicker(now, maintenanceInterval), diagnosticsChanged: func() {}}
 }
 
 // requestAll requests the next commit, maintenance and heartbeat.
@@ -23,6 +29,14 @@ func (t *tickers) requestAll() {
 	t.commit.Request()
 	t.maintenance.Request()
 	t.diagnosticsChanged()
+}
+
+// noteFinished counts a finished record toward an early commit. The caller must hold the monitor.
+func (t *tickers) noteFinished(bytes int) {
+	if t.finishedBytes += bytes; t.finishedBytes >= earlyCommitBytes {
+		t.finishedBytes = 0
+		t.commit.TickNow()
+	}
 }
 
 // requestFor requests the ticks that a partition needs. It follows each change of the partition, and

@@ -59,6 +59,9 @@ func (t *Ticker) RequestAt(deadline time.Time) {
 	}
 }
 
+// TickNow delivers an extra tick, unless one is waiting to be received. The requests stay.
+func (t *Ticker) TickNow() { chans.Notify(t.ticks) }
+
 // Stop ends the ticks for good.
 func (t *Ticker) Stop() {
 	t.mu.Lock()
