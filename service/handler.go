@@ -47,8 +47,8 @@ func MaxOutage(d time.Duration) HandlerOption {
 }
 
 // LongJobs lets each call of a handler run for d, also if its partition has to move meanwhile. It sets Timeout and Grace
-// to d, and Consumer.RebalanceTimeout to a minute more. Zero changes nothing. The calls still start again if
-// the App loses contact with its brokers for Consumer.SessionTimeout.
+// to d, and Consumer.RebalanceTimeout to a minute more. Zero changes nothing, and the limit is 24 days and 20 hours. The calls
+// still start again if the App loses contact with its brokers for Consumer.SessionTimeout.
 //
 // A stop cancels the calls after 60% of [Config.ShutdownTimeout]. LongJobs leaves that alone, because the process's
 // supervisor has to wait just as long. [App.Run] logs a warning if it is too short for d.

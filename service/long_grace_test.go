@@ -103,6 +103,17 @@ func TestLongJobsWarnsIfAStopCutsThemShort(t *testing.T) {
 	}
 }
 
+func TestLongestLongJobsRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := openFixture(t, Config{ShutdownTimeout: -1})
+		Handle(f.App, "encode", inbox, ignoreValue, LongJobs((24*24+20)*time.Hour))
+		stop := f.goRun()
+		time.Sleep(time.Minute)
+		require.NoError(t, stop())
+		require.NotContains(t, f.logged(), "ERROR")
+	})
+}
+
 func TestIsolationNamesItsRecordAndBlamesNoOtherHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)

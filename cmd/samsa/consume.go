@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"strconv"
 	"time"
@@ -75,6 +76,9 @@ func consumeRecords(f *flagSet) func(*invocation) error {
 			if more, err := p.print(c, toJSONRecord(rec)); !more || err != nil {
 				return err
 			}
+		}
+		if p.maxRecords > 0 && c.interruptCtx.Err() != nil {
+			return fmt.Errorf("interrupted after %d of %d records", p.printedCount, p.maxRecords)
 		}
 		return nil
 	}

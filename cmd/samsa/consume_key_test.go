@@ -117,6 +117,19 @@ func (k *keyedTopics) consumeBoth(flags string, more ...string) string {
 	return indexed[1]
 }
 
+func TestInterruptedConsumeFailsOnlyBeforeItsCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := startKeyedTopics(t)
+		k.send(forBothTopics("a", "tea")...)
+		for flags, want := range map[string]string{"": "", "-n 1": "", "-n 2": "samsa: interrupted after 1 of 2 records\n"} {
+			code, out, errOut := k.interruptedAfter(time.Second).run("consume scanned -raw -from start " + flags)
+			require.Equal(t, "tea\n", out, flags)
+			require.Equal(t, want, errOut, flags)
+			require.Equal(t, want != "", code != 0, flags)
+		}
+	})
+}
+
 func TestConsumeKeyPrintsTheSameWithIndexAsWithScan(t *testing.T) {
 	sample.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {

@@ -166,7 +166,12 @@ func (in *jsonLineDecoder) decodeHeaders(value []byte) ([]jsonHeader, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		for name := range jsonObjectFields(object) {
+		for name, value := range jsonObjectFields(object) {
+			if strings.EqualFold(name, "Key") && value[0] == '"' {
+				if _, err := unquote(value); err != nil {
+					return nil, err
+				}
+			}
 			if !strings.EqualFold(name, "Key") && !strings.EqualFold(name, "Value") {
 				in.warn("unknown field %.40q in Headers; a header has Key and Value", name)
 			}

@@ -21,7 +21,7 @@ func decodeLine(line string) (rec jsonRecord, warnings []string, err error) {
 
 func TestJSONBytesAreNilOnlyForNull(t *testing.T) {
 	want := map[string]jsonBytes{`null`: nil, `""`: {}, `"a\n"`: jsonBytes("a\n"), `{"Base64":"/w=="}`: {0xff}, `{"base64":""}`: {}}
-	want[`"\ud83d\ude00 \ud83d \u00e9"`] = jsonBytes("😀 \ufffd é")
+	want[`"\ud83d\ude00 \ufffd \u00e9"`] = jsonBytes("😀 \ufffd é")
 	for _, text := range []string{`{"a":1,"a":"\ud800"}`, `{"city": "Rome"}`, `{}`, `[1,null]`, `12345678901234567890.10`, `false`, `{"Base64":"/w==","name":"a"}`} {
 		want[text] = jsonBytes(text)
 	}
@@ -43,6 +43,10 @@ func TestJSONErrorsNameTheCause(t *testing.T) {
 		`{"Value":1,}`:                         "trailing comma",
 		`[1]`:                                  "[1] is not an object",
 		"{\"Value\":\"caf\xe9\"}":              "not UTF-8",
+		`{"Key":"a\ud83d","Value":1}`:          `field Key: "a\ud83d" has half of a surrogate pair`,
+		`{"Value":"\ude00\ud83d"}`:             "surrogate",
+		`{"Headers":[{"Key":"\ud83d"}]}`:       "surrogate",
+		`{"Headers":[{"Value":"\ud83d"}]}`:     "surrogate",
 		`{"Value":{"Base64":null}}`:            `field Value: {"Base64":null} does not hold a string`,
 		`{"Key":{"Base64":"?"}}`:               `field Key: {"Base64":"?"} does not hold a string`,
 		`{"Time":"01/02/2026"}`:                `field Time: "01/02/2026" is not a time`,

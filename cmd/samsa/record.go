@@ -56,7 +56,11 @@ func (c *jsonBytes) UnmarshalJSON(b []byte) error {
 	case string(b) == "null":
 		*c = nil
 	case bytes.HasPrefix(b, []byte(`"`)):
-		*c, _ = jsontext.AppendUnquote(make([]byte, 0, len(b)), b) // like encoding/json, it replaces a lone surrogate
+		text, err := unquote(b)
+		if err != nil {
+			return err
+		}
+		*c = text
 	case isBase64Object(b):
 		var e base64Object
 		if json.Unmarshal(b, &e) != nil || e.Base64 == nil {
@@ -67,6 +71,15 @@ func (c *jsonBytes) UnmarshalJSON(b []byte) error {
 		*c = bytes.Clone(b)
 	}
 	return nil
+}
+
+// unquote decodes a string from valid JSON. Unlike encoding/json, it does not replace a lone surrogate.
+func unquote(quoted []byte) ([]byte, error) {
+	text, err := jsontext.AppendUnquote(make([]byte, 0, len(quoted)), quoted)
+	if err != nil {
+		return nil, fmt.Errorf(`%.40s has half of a surrogate pair, which is not text; complete the pair, or write binary data as {"Base64":"..."}`, quoted)
+	}
+	return text, nil
 }
 
 // isBase64Object reports whether a JSON value is an object with Base64 as its only field.

@@ -66,7 +66,10 @@ func (u *usersFile) reload() error {
 	if err != nil || bytes.Equal(contents, u.contents) {
 		return err
 	}
-	passwords, err := parseUsers(contents)
+	passwords, err := parseUsers(contents, func(line int) {
+		u.logger.Warn("quotes in the users file are part of a name or password", "file", u.path, "line", line,
+			"remedy", "remove the quotes, unless the user types them")
+	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", u.path, err)
 	}
@@ -112,14 +115,15 @@ func (u *usersFile) verify(name, password string) bool {
 var (
 	lineBreak   = regexp.MustCompile(`\r\n|\r|\n`)
 	userComment = regexp.MustCompile(`(^|\s)#.*`)
+	quoted      = regexp.MustCompile(`^(".*"|'.*'|“.*”|‘.*’)$`)
 	// htpasswdHash matches the output of htpasswd, whose files look like a users file.
 	htpasswdHash = regexp.MustCompile(`^(\$(2[abxy]|apr1|5|6)\$.{20,}|\{SHA\}.{28})$`)
 )
 
 // parseUsers returns the passwords in a users file, by name. Each line is NAME:PASSWORD or empty.
 // As in a shell, a # that begins a word begins a comment. Spaces around a name or a password are
-// ignored.
-func parseUsers(contents []byte) (map[string]string, error) {
+// ignored. Quotes are not, so onQuoted gets the number of each line that has them around either, or around both.
+func parseUsers(contents []byte, onQuoted func(line int)) (map[string]string, error) {
 	passwords := make(map[string]string)
 	for i, line := range lineBreak.Split(string(contents), -1) {
 		line = strings.TrimPrefix(line, "\ufeff") // joined files have several byte order marks
@@ -137,6 +141,9 @@ func parseUsers(contents []byte) (map[string]string, error) {
 			return nil, fmt.Errorf("line %d repeats the name of an earlier line; remove one of them", i+1)
 		case htpasswdHash.MatchString(password):
 			return nil, fmt.Errorf("line %d has a hash from htpasswd; give the password itself, which SCRAM needs", i+1)
+		}
+		if quoted.MatchString(name) || quoted.MatchString(password) || quoted.MatchString(line) {
+			onQuoted(i + 1)
 		}
 		passwords[name] = password
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -33,7 +34,7 @@ func TestParseUsersAcceptsFilesAsEditorsSaveThem(t *testing.T) {
 		"comments":         "# users\n\n  # bob:old\nann:a:b#c d # analyst\nzoë:pw\t#\n",
 		"spaces":           "  ann : a:b#c d  \n\tzoë:\tpw\t\n",
 	} {
-		users, err := parseUsers([]byte(contents))
+		users, err := parseUsers([]byte(contents), func(int) { t.Error(name, "has no quotes") })
 		require.NoError(t, err, name)
 		require.Equal(t, map[string]string{"ann": "a:b#c d", "zoë": "pw"}, users, name)
 	}
@@ -53,17 +54,28 @@ func TestParseUsersNamesTheLineWithoutQuotingIt(t *testing.T) {
 		encodeUTF16(binary.BigEndian, "ann:s3cret"):                   "save the file as UTF-8",
 		"ann:$2y$05$s3cret" + strings.Repeat("x", 47):                 "give the password itself",
 	} {
-		_, err := parseUsers([]byte(contents))
+		_, err := parseUsers([]byte(contents), func(int) {})
 		require.ErrorContains(t, err, want, "%q", contents)
 		require.NotContains(t, err.Error(), "s3cret")
 	}
+}
+
+func TestUsersFileWarnsOfQuotes(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "users")
+	require.NoError(t, os.WriteFile(path, []byte("ann:\"s3cret\"\nbob:it's\n'cy':s3cret\n\"di:s3cret\"\ned:\"s3cret\n"), 0o600))
+	var logged strings.Builder
+	users, err := openUsersFile(path, slog.New(slog.NewTextHandler(&logged, nil)))
+	require.NoError(t, err)
+	require.True(t, users.verify("ann", `"s3cret"`))
+	require.Equal(t, []string{"line=1", "line=3", "line=4"}, regexp.MustCompile(`line=\d`).FindAllString(logged.String(), -1))
+	require.NotContains(t, logged.String(), "s3cret")
 }
 
 func FuzzParseUsers(f *testing.F) {
 	f.Add([]byte("\ufeff# users\r\nann : a:b#c # d\r\n"))
 	f.Add([]byte(encodeUTF16(binary.BigEndian, "ann:pw")))
 	f.Fuzz(func(t *testing.T, contents []byte) {
-		users, _ := parseUsers(contents)
+		users, _ := parseUsers(contents, func(int) {})
 		for name, password := range users {
 			require.NotEmpty(t, name)
 			require.NotEmpty(t, password)

@@ -216,6 +216,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// ErrBadConfig matches the error of [New] for an invalid Config.
+var ErrBadConfig = errors.New("bad ConsumerConfig")
+
 // validate reports all problems of a config whose defaults have been applied.
 func (c Config) validate() error {
 	var errs []error
@@ -249,7 +252,7 @@ func (c Config) validate() error {
 		errs = append(errs, fmt.Errorf("Start has no value %d: %w", c.Start, partition.Unsupported))
 	}
 	if errs = append(append(errs, c.checkNames()...), c.checkLimits()...); len(errs) > 0 {
-		return fmt.Errorf("bad ConsumerConfig: %w", errors.Join(errs...))
+		return fmt.Errorf("%w: %w", ErrBadConfig, errors.Join(errs...))
 	}
 	return nil
 }

@@ -144,11 +144,11 @@ func (r *Router) subscribedPartitions(cfg consume.Config, counts map[partition.U
 }
 
 // readableEnds returns the ends of the partitions whose leaders respond before ctx ends. Each leader
-// has its own requests in flight, so that one that is down does not hold up the others.
+// has its own requests in flight, so that one that is down does not hold up the others. It does not wait for an election.
 func (r *Router) readableEnds(ctx context.Context, ids []partition.ID, uncommitted bool) map[partition.ID]log.Offset {
 	byLeader := make(map[partition.BrokerID][]partition.ID)
 	for _, id := range ids {
-		if st, ok := r.View.State(id); ok && r.RestoreMark(id.Topic) == "" {
+		if st, ok := r.View.State(id); ok && st.Leader != partition.NoBroker && r.RestoreMark(id.Topic) == "" {
 			byLeader[st.Leader] = append(byLeader[st.Leader], id)
 		}
 	}

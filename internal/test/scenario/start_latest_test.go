@@ -108,6 +108,25 @@ func TestStartLatestBeginsAtTheTimeOfNewConsumerInAnOutage(t *testing.T) {
 	})
 }
 
+func TestStartLatestDoesNotWaitForAnOfflinePartition(t *testing.T) {
+	forEachLatestConsumer(t, func(t *testing.T, cfg samsa.ConsumerConfig) {
+		cluster := samsatest.SetupConfig(t, samsatest.Config{Topics: []samsa.TopicConfig{{Name: "orders.eu", Partitions: 1, Replicas: 1}}})
+		f := &patternFixture{t: t, admin: cluster.Client(), client: cluster.Client()}
+		f.send("old", "orders.eu")
+		leader, err := cluster.Leader(t.Context(), "orders.eu", 0)
+		require.NoError(t, err)
+		require.NoError(t, cluster.Kill(leader))
+		time.Sleep(time.Minute)
+		began := time.Now()
+		c := f.subscribe(cfg, cfg.Topics...)
+		require.Less(t, time.Since(began), 100*time.Millisecond)
+		require.NoError(t, cluster.Restart(t.Context(), leader))
+		f.send("new", "orders.eu")
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"orders.eu=new"}, f.drain(c))
+	})
+}
+
 func TestStartLatestYieldsToTheCommitsOfAGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newPatternFixture(t)

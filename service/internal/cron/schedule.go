@@ -86,7 +86,7 @@ func (s *Schedule) parseFields(words []string) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w; %s", err, syntaxHint)
 	}
-	if err := validateSteps(words); err != nil {
+	if err := validateItems(words); err != nil {
 		return err
 	}
 	s.fields, _ = parsed.(*crontab.SpecSchedule)
@@ -100,12 +100,16 @@ func (s *Schedule) parseFields(words []string) (err error) {
 	return nil
 }
 
-// validateSteps rejects a step that exceeds its field: "*/90 * * * *" would fire every 60 minutes.
-func validateSteps(fields []string) error {
+// validateItems rejects the items that the library misreads: "*/90 * * * *" would fire every 60 minutes, and
+// "*-5 * * * *" every minute.
+func validateItems(fields []string) error {
 	sizes := []int{60, 24, 31, 12, 7}
 	for i := range min(len(fields), len(sizes)) {
 		for item := range strings.SplitSeq(fields[i], ",") {
-			_, text, _ := strings.Cut(item, "/")
+			span, text, _ := strings.Cut(item, "/")
+			if strings.HasPrefix(span, "*-") || strings.HasPrefix(span, "?-") {
+				return fmt.Errorf(`the range %q has no start; write "*/5" for every fifth value, or "0-5" for a range`, item)
+			}
 			if step, err := strconv.Atoi(text); err == nil && step > sizes[i] {
 				return fmt.Errorf(`the step of %q exceeds the %d values of its field; give an interval instead, as in "@every 90m"`, item, sizes[i])
 			}

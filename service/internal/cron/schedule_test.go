@@ -78,6 +78,7 @@ var badSchedules = map[string]string{
 	"": "write minute", "CRON_TZ=UTC": "write minute", "TZ=UTC TZ=UTC": "write minute", "0 0 6 * * *": "5 fields", "61 * * * *": "above maximum",
 	"0 0 30 2 *": "never fires", ", * * * *": "never fires", "@reboot": "unrecognized", "@every -1h": "positive", "@every 1500ms": "whole seconds",
 	"CRON_TZ=Berlin @daily": "IANA name", "CRON_TZ=Local @daily": "instances agree", strings.Repeat("1,", 600): "the limit is 1024",
+	"*-5 * * * *": `write "*/5"`, "0 1,*-5/2 * * *": "no start", "0 0 ?-5 * *": "no start", "0 0 * * *-FRI": "no start",
 	"*/90 * * * *": "@every 90m", "0 1,0/36 * * *": "24 values", "0 0 */45 * *": "31 values", "0 0 1 */18 *": "12 values", "0 0 * * */14": "7 values",
 	"0 0 * * 8": "weekday (0-7)", "0 0 * * L": "FRIL", "0 0 * * 1#6": "SUN#1", "0 0 * * 1#0": "SUN#1", "0 0 * * 8#1": "SUN#1", "0 0 * * 1-5L": "one weekday",
 	"0 0 * * 1-7/0": "weekday (0-7)", "0 0 L-3 * *": "write minute", "0 L * * *": "write minute",

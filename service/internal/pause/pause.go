@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
@@ -37,9 +39,11 @@ func SupervisorOf(ctx context.Context) *Supervisor {
 }
 
 // IsObstacle reports whether the failure of a valid part can end without a change to its program or a restart.
-// That excludes a closed client, a feature that the cluster lacks, and an instance ID that is in use.
+// That excludes a closed client, a feature that the cluster lacks, an instance ID that is in use, and a setting that
+// only the part's consumer validates.
 func IsObstacle(err error) bool {
-	return err != nil && !errors.Is(err, samsa.ErrClosed) && !errors.Is(err, samsa.ErrUnsupported) && !errors.Is(err, samsa.ErrInstanceInUse)
+	permanent := []error{samsa.ErrClosed, samsa.ErrUnsupported, samsa.ErrInstanceInUse, consume.ErrBadConfig}
+	return err != nil && !slices.ContainsFunc(permanent, func(kind error) bool { return errors.Is(err, kind) })
 }
 
 // A Reporter publishes why one part is paused. It is safe for concurrent use.

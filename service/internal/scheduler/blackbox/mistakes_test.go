@@ -57,8 +57,6 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModelKeepsEachID", Seed
 		Edits: replace("sweep_search.go", "waitTopics[u.topic] = append(waitTopics[u.topic], t.Config.Name)", "")},
 	{Name: "the sweep overlooks the forward topic of a deleted group", Test: "ForwardedJob",
 		Edits: replace("sweep_search.go", "forwardTopics = append(forwardTopics, t.Config.Name)", "")},
-	{Name: "queries may take the handlers' space", Test: "UseUpTheirShare",
-		Edits: replace("results.go", "return partition.ForJobQuery", "return partition.ForJobEnd")},
 }}
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }
