@@ -53,7 +53,7 @@ func TestOnDatabase(t *testing.T) {
 				t.Run("unsupported statement", func(t *testing.T) { testUnsupportedStatementUsesAttempt(newSite(t, db.DB)) })
 				t.Run("search path", func(t *testing.T) { testSearchPath(newSite(t, db.DB)) })
 				t.Run("least privileges", func(t *testing.T) { testLeastPrivileges(newSite(t, db.DB), db) })
-				serializable, err := sql.Open(db.DriverName, db.Source+" default_transaction_isolation=serializable")
+				serializable, err := sql.Open(db.DriverName, db.Source+" options='-c default_transaction_isolation=serializable'")
 				require.NoError(t, err)
 				defer func() { _ = serializable.Close() }()
 				t.Run("serializable", func(t *testing.T) { testChain(newSite(t, db.DB), serializable) })

@@ -43,7 +43,7 @@ func testFailoverOnPostgreSQL(t *testing.T, driver, rejection string) {
 		return sqltest.PostgresFailover(t, driver, prepare)
 	})
 	f.runCommonTests(t)
-	const serializable = " default_transaction_isolation=serializable"
+	const serializable = " options='-c default_transaction_isolation=serializable'"
 	f.run(t, "standby refuses to open the ledger", func(s *site) {
 		testHandlerWaitsForPrimary(s, f.Endpoint(s, serializable), "serializable", readOnlyCause)
 	})
