@@ -35,12 +35,16 @@ const tooManyJobsDelay = time.Minute
 // A SendOption adds a [Header] to a record, or turns it into a job. A job waits in front of its topic, and enters it
 // exactly once when it is due, with its ID in the header "samsa-job-id". The topic's Retention starts then.
 //
-// Outside a handler, [Topic.Send] waits for the delivery of a job that is due. If it fails with
-// [samsa.ErrOutcomeUnknown], send the job again with the same [ID].
+// Outside a handler, [Topic.Send] of a job that is not yet due returns once the job is stored, after one fsync. It
+// then runs unless it is a repeat. Send waits up to 90 s for a transaction too, which takes two more fsyncs that
+// concurrent calls share:
 //
-// A repeat can deliver a job twice only if it has no ID, or has [Replace] and is due. Send waits up to
-// 90 s for its result. It costs a send and a transaction, at least three consecutive fsyncs, which
-// concurrent calls share. Send fails if the topic would reject the record.
+//   - if the job is due, which that transaction delivers;
+//   - with [RejectRepeat], near [Config.MaxJobIDs], with enforced ACLs, and on Apache Kafka;
+//   - for an App's first job of a topic, after each 1,024 others, and after the App has failed to deliver jobs.
+//
+// Send fails if the topic would reject the record. If it fails with [samsa.ErrOutcomeUnknown], send the job again with
+// the same [ID]. A repeat can deliver a job twice only if it has no ID, or has [Replace] and is due.
 //
 // In a handler, the job is part of the handler's transaction. If it has no due time, it keeps its position
 // among the records that [Topic.Send] sends with its key: those of the same call become jobs too, with

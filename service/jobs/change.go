@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/control"
+	"github.com/samsalog/samsa/service/internal/scheduler"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -81,6 +82,12 @@ func (g *groupView) change(ctx context.Context, action control.Kind, r ref) (inT
 
 // changeByID looks for jobs in the order in which they move, so that none can slip past it.
 func (g *groupView) changeByID(ctx context.Context, action control.Kind, r ref) (inTime bool, err error) {
+	g.forEachScheduledTopic(ctx, func(topic string) error {
+		if r.topic != "" && r.topic != topic {
+			return nil
+		}
+		return scheduler.ApplyPosted(ctx, g.client, topic, r.name)
+	})
 	q := Query{Topic: r.topic, ID: r.name, Limit: maxLimit}
 	scheduled, _, err := g.changeListed(ctx, action, q, func(sel *selection) {
 		for _, topic := range g.scheduledTopics(ctx) {

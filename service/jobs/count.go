@@ -11,7 +11,7 @@ import (
 
 // Count returns the number of a group's jobs in each state. It takes the numbers from the group's commits,
 // so its time does not depend on them. It reads only the newest dead letters, and the wait topic of a
-// partition that no handler has used since an offset reset.
+// partition that no handler has used since an offset reset. Like [List], it waits for jobs that have just been sent.
 //
 // If the group does not exist, the error matches [samsa.ErrUnknownGroup].
 func Count(ctx context.Context, client *samsa.Client, group string) (n Counts, err error) {
@@ -19,6 +19,7 @@ func Count(ctx context.Context, client *samsa.Client, group string) (n Counts, e
 	if err != nil {
 		return n, wrapError(group, err)
 	}
+	g.awaitPosted(ctx, "")
 	g.tolerate(g.resolveIntents(ctx))
 	var mu sync.Mutex // guards n
 	g.forEachSource(func(s *source) {

@@ -23,7 +23,8 @@ const maxSkippedOffsets = 1000
 // changes its state between two pages may appear on both, or on neither.
 //
 // List scans the parts of the wait topics that can contribute to the page, with little memory. If it
-// cannot read a partition, it says so in Page.Incomplete. If the group does not exist, the error matches
+// cannot read a partition, it says so in Page.Incomplete. So it does after waiting 2 s for an App to schedule
+// the delayed jobs that have just been sent. If the group does not exist, the error matches
 // [samsa.ErrUnknownGroup], unless Query.Topic names a topic with jobs. List then returns the scheduled ones, so a
 // test can see them before any handler has run.
 func List(ctx context.Context, client *samsa.Client, group string, q Query) (Page, error) {
@@ -37,6 +38,9 @@ func List(ctx context.Context, client *samsa.Client, group string, q Query) (Pag
 	}
 	if err != nil {
 		return Page{}, wrapError(group, err)
+	}
+	if sel.admitsState(Scheduled) {
+		g.awaitPosted(ctx, sel.Topic)
 	}
 	g.listSources(ctx, sel)
 	g.forEachScheduledTopic(ctx, func(topic string) error { return g.listScheduled(ctx, topic, sel) })

@@ -48,6 +48,19 @@ func (g *groupView) forEachScheduledTopic(ctx context.Context, do func(topic str
 	parallel.ForEach(len(names), parallel.MaxRequests, func(i int) { g.tolerate(do(names[i])) })
 }
 
+// awaitPosted lets the schedulers' tables cover all jobs whose Send has returned, or notes that they do not.
+func (g *groupView) awaitPosted(ctx context.Context, onlyTopic string) {
+	g.forEachScheduledTopic(ctx, func(topic string) error {
+		if onlyTopic != "" && onlyTopic != topic {
+			return nil
+		}
+		if err := scheduler.AwaitPosted(ctx, g.client, topic); err != nil {
+			g.note("%v", err)
+		}
+		return nil
+	})
+}
+
 func (g *groupView) listScheduled(ctx context.Context, topic string, sel *selection) error {
 	if !sel.admitsState(Scheduled) || !sel.matches(topic, sel.ID) {
 		return nil

@@ -16,11 +16,17 @@ const (
 
 	// clockCheckInterval bounds the delay after a step of a real clock, which timers do not notice.
 	clockCheckInterval = 10 * time.Second
+
+	// After a round of posted jobs, an owner rests for restFactor times its duration, up to maxRest. Its next round then
+	// has more of them, and its fsyncs hold up fewer senders.
+	restFactor = 4
+	maxRest    = 5 * time.Millisecond
 )
 
 // An activity lets an owner sleep until it has work, and tells package samsatest whether it has any.
 type activity struct {
 	wakeup chan struct{} // capacity 1
+	urgent chan struct{} // capacity 1; a command other than a posted job has arrived
 
 	mu       sync.Mutex
 	busy     string
@@ -41,6 +47,23 @@ func (a *activity) wake() {
 		a.busy = working
 	}
 	chans.Notify(a.wakeup)
+}
+
+// beginRound forgets the commands that the round is going to see.
+func (a *activity) beginRound() {
+	select {
+	case <-a.urgent:
+	default:
+	}
+}
+
+// rest follows a round of posted jobs that has taken the given time. Any other command ends it.
+func (a *activity) rest(ctx context.Context, round time.Duration) {
+	select {
+	case <-time.After(min(restFactor*round, maxRest)):
+	case <-a.urgent:
+	case <-ctx.Done():
+	}
 }
 
 // sleep waits for a call of wake, for the next delivery, or for other work. A zero time means none.

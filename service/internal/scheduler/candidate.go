@@ -50,6 +50,9 @@ type candidate struct {
 	owning   atomic.Bool
 	lastErr  atomic.Pointer[error] // why the latest membership has failed; nil after a commit
 
+	postCredit atomic.Int64 // the jobs that may still be posted
+	hasPosted  atomic.Bool
+
 	repeats atomic.Int64 // the jobs that its owners have dropped
 
 	// These count consecutive failures. They belong to the owner while there is one.
@@ -64,7 +67,7 @@ type candidate struct {
 func newCandidate(s *Service, n names) *candidate {
 	c := &candidate{names: n, service: s, logger: s.logger.With("topic", n.topic), used: make(chan struct{})}
 	c.markUsed = sync.OnceFunc(func() { close(c.used) })
-	c.activity.wakeup = make(chan struct{}, 1)
+	c.activity.wakeup, c.activity.urgent = make(chan struct{}, 1), make(chan struct{}, 1)
 	return c
 }
 
@@ -119,6 +122,7 @@ func (c *candidate) logDenial(err error) {
 // once the ACLs differ from the version that the attempt has begun with.
 func (c *candidate) backOff(err error, acls samsa.Offset, warnedAt *time.Time) {
 	c.lastErr.Store(&err)
+	c.postCredit.Store(0)
 	c.failures++
 	if errors.Is(err, samsa.ErrDenied) { // the deletion is left to a candidate that may run rounds
 		c.trimmer = trimmer{}
@@ -199,7 +203,11 @@ func (c *candidate) join(ids topicIDs) error {
 	c.joined.Store(true)
 	defer c.joined.Store(false)
 	for err == nil {
-		_, err = consumer.Poll(ctx, 4096)
+		var commands []samsa.Record
+		commands, err = consumer.Poll(ctx, 4096)
+		if slices.ContainsFunc(commands, func(rec samsa.Record) bool { return !isPosted(rec) }) {
+			chans.Notify(c.activity.urgent)
+		}
 		c.activity.wake()
 	}
 	fail(err)

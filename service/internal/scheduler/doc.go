@@ -18,8 +18,8 @@
 // Any candidate can come to own all its topics. So each advertises a limit in its member ID, and a topic gets
 // a new job only while each of its candidates has space for the IDs of all that candidate's topics.
 //
-// meter.go enforces that limit. send_order.go keeps a job in order with the other records of its key.
-// discard.go decides whether the ID of a discarded job may be freed.
+// meter.go enforces that limit. post.go spares the sender of a delayed job the wait for a round. send_order.go keeps a
+// job in order with the other records of its key. discard.go decides whether the ID of a discarded job may be freed.
 //
 // The ID of a job with a claim is in use until its group has ended it. The handlers report that (report.go), callers
 // wait for it (status.go), and the owner looks for ends that have gone unreported (sweep.go).

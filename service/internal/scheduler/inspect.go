@@ -17,7 +17,7 @@ import (
 )
 
 // The functions in this file write nothing, and need no owner. They do not see the commands that no owner
-// has applied yet.
+// has applied yet; see [AwaitPosted].
 
 // A Job is a pending job.
 type Job struct {

@@ -26,6 +26,7 @@ func TestVisitAfterAgreesWithListOverSeveralScans(t *testing.T) {
 			due := time.Now().Add(time.Duration(1+i*7%11) * time.Hour)
 			require.NoError(t, s.Send(t.Context(), Request{Record: samsa.Record{Topic: "orders"}, ID: strconv.Itoa(i % 20), Due: due, Replace: true}))
 		}
+		require.NoError(t, AwaitPosted(t.Context(), client, "orders"))
 		var want []Job
 		require.NoError(t, VisitFirst(t.Context(), client, "orders", 100, func(j Job) { want = append(want, j) }))
 		slices.SortFunc(want, func(a, b Job) int { return a.Order().compare(b.Order()) })

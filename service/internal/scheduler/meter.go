@@ -163,6 +163,16 @@ func (m *meter) admitCommand(topic string) (reason string) {
 	return reason
 }
 
+// admitPosted is like admitCommand, but leaves the last IDs to the owner, who counts them exactly.
+func (m *meter) admitPosted(topic string) (ok bool) {
+	m.update(topic, func(t *tableUsage) {
+		if ok = m.refusal(t, func(total usage) int64 { return total.ids + total.unapplied + maxPosted }) == ""; ok {
+			t.unapplied++
+		}
+	})
+	return ok
+}
+
 func (m *meter) refusal(t *tableUsage, count func(usage) int64) string {
 	for _, in := range t.instances {
 		used := count(m.totals[in])

@@ -41,3 +41,10 @@ func TestDefaultLimitCoversOtherServicesOfTheProcess(t *testing.T) {
 	other.disown("a")
 	require.Empty(t, byDefault.admitCommand("b"))
 }
+
+func TestMeterLeavesTheLastIDsToTheOwner(t *testing.T) {
+	m := newMeter(maxPosted + 3)
+	m.setSurveyed("orders", usage{ids: 1, unapplied: 1}, nil)
+	require.True(t, m.admitPosted("orders"))
+	require.False(t, m.admitPosted("orders"))
+}

@@ -50,8 +50,10 @@ type owner struct {
 	nextEntry   samsa.Offset // the index reflects the table below this offset
 	cursor      jobtable.Cursor
 	target      jobtable.Target
-	mustCommit  bool // even if the round changes no entry
-	barrier     *barrier
+	mustCommit  bool     // even if the round changes no entry
+	onlyPosted  bool     // the latest round has had commands, and all were posted jobs
+	barrier     *barrier // before the next deliveries
+	expiry      *barrier // before the next expiry of IDs; unlike a delivery, that does not make a round wait
 	pausedUntil time.Time
 	recheckAt   time.Time          // zero unless the commands end with an open transaction
 	readAhead   *logread.ReadAhead // of the jobs that are due
@@ -103,6 +105,8 @@ func (o *owner) runRounds(ctx context.Context) error {
 	tasks.Go(func() error { return sweeper.run(ctx) })
 	tasks.Go(func() error {
 		for ctx.Err() == nil {
+			began := time.Now()
+			o.activity.beginRound()
 			caughtUp, err := o.runRound(ctx)
 			if err != nil {
 				return err
@@ -110,6 +114,9 @@ func (o *owner) runRounds(ctx context.Context) error {
 			checkAt, _ := o.index.FirstCheck()
 			sweeper.setFirstCheck(checkAt)
 			o.trim(ctx)
+			if caughtUp && o.onlyPosted {
+				o.activity.rest(ctx, time.Since(began))
+			}
 			if caughtUp {
 				o.activity.sleep(ctx, o.deadlines)
 			}
@@ -204,7 +211,7 @@ func (o *owner) deadlines() (due, other time.Time) {
 		due = time.UnixMilli(at).Add(skew)
 	}
 	other = times.Earlier(times.Earlier(o.trimmer.at, o.pausedUntil), o.recheckAt)
-	if at, ok := o.index.FirstExpiry(); ok {
+	if at, ok := o.index.FirstExpiry(); ok && o.expiry == nil { // otherwise a transaction is open, and recheckAt is set
 		other = times.Earlier(other, time.UnixMilli(at).Add(skew+expiryDelay))
 	}
 	return due, other

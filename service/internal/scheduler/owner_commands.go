@@ -81,7 +81,8 @@ func (o *owner) rewindIfTruncated(ctx context.Context, info partition.InfoRespon
 	}
 	if next < o.cursor.Next {
 		o.logger.Error("job commands lost", "from", next, "to", o.cursor.Next)
-		o.cursor.Next, o.cursor.Last, o.mustCommit, o.barrier, o.trimmer = next, last, true, nil, trimmer{}
+		o.cursor.Next, o.cursor.Last, o.mustCommit, o.trimmer = next, last, true, trimmer{}
+		o.barrier, o.expiry = nil, nil
 	}
 	o.cursor.Epoch = max(o.cursor.Epoch, info.Epoch)
 	return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -27,8 +28,8 @@ const lookahead = 512
 // finishTimeout is how long a transaction may continue after its owner was asked to stop.
 const finishTimeout = 2 * time.Second
 
-// A barrier puts commands before timers: the jobs that are due at time may be delivered once the commands
-// below end have been applied. It does not move, so a stream of commands cannot starve the timers.
+// A barrier puts commands before timers: the jobs that are due at time may be delivered, and the windows that have ended
+// by then may expire, once the commands below end have been applied. It does not move, so a stream of commands cannot starve the timers.
 type barrier struct {
 	time int64
 	end  samsa.Offset
@@ -57,6 +58,9 @@ func (o *owner) runRound(ctx context.Context) (caughtUp bool, err error) {
 	if due, ok := o.index.FirstDue(); ok && due <= r.Now && r.Paused == "" && o.barrier == nil {
 		o.barrier = &barrier{r.Now, commands.HighWatermark}
 	}
+	if o.expiry == nil {
+		o.expiry = &barrier{r.Now, commands.HighWatermark}
+	}
 	if o.recheckAt = (time.Time{}); commands.Undecided > 0 {
 		o.recheckAt = time.Now().Add(recheckInterval)
 	}
@@ -77,7 +81,10 @@ func (o *owner) runRound(ctx context.Context) (caughtUp bool, err error) {
 	if due, ok := o.index.FirstDue(); !ok || due > r.Now || r.Paused != "" {
 		o.readAhead.Release()
 	}
-	r.Expire()
+	if b := o.expiry; o.cursor.Next >= b.end {
+		o.expiry = nil
+		r.Expire(b.time)
+	}
 	o.service.ids.setOwned(o.topic, o.index.Len())
 	_, hasJobs := o.index.FirstDue()
 	pauseChanged := (r.Paused == "") != (o.checkpoint.Paused == "")
@@ -89,13 +96,14 @@ func (o *owner) runRound(ctx context.Context) (caughtUp bool, err error) {
 
 // applyCommands applies the commands of one fetch, if there are any below end.
 func (o *owner) applyCommands(ctx context.Context, r *jobtable.Round, end samsa.Offset) error {
-	if o.cursor.Next >= end {
+	if o.onlyPosted = false; o.cursor.Next >= end {
 		return nil
 	}
 	commands, next, err := o.fetchCommands(ctx)
 	if err != nil {
 		return err
 	}
+	o.onlyPosted = len(commands) > 0 && !slices.ContainsFunc(commands, func(c storedCommand) bool { return c.PostedAt == 0 })
 	loadedBy := func(n int) []samsa.Offset { return o.offsetsLoadedBy(commands, n) }
 	table := logread.NewReadAhead(*o.tableReader())
 	defer table.Release()

@@ -56,13 +56,20 @@ type Request struct {
 	Follows time.Time
 }
 
-// Send waits until the job is stored, or dropped as a repeat. If the job is due, it waits for the delivery.
+// Send posts a job if it may. Otherwise it waits until the owner has stored the job or dropped it as a repeat, and if
+// the job is due, until its delivery.
 func (s *Service) Send(ctx context.Context, req Request) error {
 	c, command, err := s.prepare(ctx, req)
 	if err != nil {
 		return err
 	}
+	if s.mayPost(ctx, c, req, command) {
+		return s.post(ctx, c, command)
+	}
 	outcome, err := s.execute(ctx, c, command)
+	if err == nil {
+		c.renewPostCredit()
+	}
 	if outcome == jobtable.Repeat && req.RejectRepeat {
 		return ErrRepeatedJob
 	}

@@ -56,7 +56,7 @@ func (s *Service) AwaitTurn(ctx context.Context, commands string, rec samsa.Reco
 // awaitDeliveries waits until all stored jobs without a due time are delivered, dropped or rejected.
 func (s *Service) awaitDeliveries(ctx context.Context, n names) error {
 	for deadline := time.Now().Add(resultTimeout); ; {
-		resp, err := s.roundTrip(ctx, s.candidateFor(n), jobtable.Command{Op: jobtable.Cancel, ID: cluster.NewUUID().String()})
+		resp, err := s.roundTrip(ctx, s.candidateFor(n), emptyCommand())
 		switch summary := resp.summary; {
 		case err != nil:
 			return err
@@ -66,4 +66,9 @@ func (s *Service) awaitDeliveries(ctx context.Context, n names) error {
 			return fmt.Errorf("%w: %s", samsa.ErrTimeout, cmp.Or(summary.Paused, "the scheduler has a backlog"))
 		}
 	}
+}
+
+// emptyCommand changes nothing. Its result shows that the owner has applied all earlier commands.
+func emptyCommand() jobtable.Command {
+	return jobtable.Command{Op: jobtable.Cancel, ID: cluster.NewUUID().String()}
 }

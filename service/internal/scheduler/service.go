@@ -79,8 +79,9 @@ func (s *Service) Watch(ctx context.Context) {
 	}
 }
 
-// Close leaves the groups, and fails the calls that are waiting.
+// Close waits up to 2 s for the posted jobs. It then leaves the groups, and fails the calls that are waiting.
 func (s *Service) Close() error {
+	s.awaitOwnPosts()
 	s.mu.Lock()
 	s.cancel()
 	s.mu.Unlock()

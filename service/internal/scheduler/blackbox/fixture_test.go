@@ -97,6 +97,7 @@ func request(id string, delay time.Duration) scheduler.Request {
 
 func (f *fixture) send(id string, delay time.Duration) {
 	f.NoError(f.service.Send(f.ctx, request(id, delay)))
+	f.NoError(scheduler.AwaitPosted(f.ctx, f.client, topic))
 }
 
 func (f *fixture) advance(d time.Duration) {

@@ -13,7 +13,7 @@ func replace(file, old, replacement string) []overlay.Edit {
 	return overlay.Replace("service/internal/scheduler/"+file, old, replacement)
 }
 
-// mistakeSuite holds bugs in the rules for claims. The model finds those that have Rules.
+// mistakeSuite holds bugs in the rules for claims and posted jobs. The model finds those that have Rules.
 var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModelKeepsEachID", Seeds: 10, Bugs: []overlay.Bug{
 	{Name: "a queued job gives way to a repeat", Rules: "winner overlap",
 		Edits: replace("jobtable/round.go", "return c.Op == Send || c.IfFree", "return it.state == Pending")},
@@ -34,6 +34,14 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestModelKeepsEachID", Seed
 	{Name: "an outcome is remembered for good", Rules: "stuck",
 		Edits: replace("jobtable/claim.go", "e.Status, e.At = end.Status, min(r.Now+e.Window, MaxTime)", "e.Status, e.At, e.Window = end.Status, MaxTime, MaxTime/2")},
 
+	{Name: "a listing does not wait for posted jobs", Test: "ModelDeliversEachJobOnce",
+		Edits: replace("post.go", "end = rec.Offset + 1", "")},
+	{Name: "a posted repeat is judged when it is applied", Test: "BeyondItsWindow",
+		Edits: replace("jobtable/round.go", "min(cmp.Or(c.PostedAt, r.Now), r.Now)", "r.Now")},
+	{Name: "IDs expire before the stored commands are applied", Test: "PostedRepeat",
+		Edits: replace("owner_round.go", "b := o.expiry; o.cursor.Next >= b.end", "b := o.expiry; true")},
+	{Name: "a failed scheduler keeps posting", Test: "OnceTheSchedulerHasFailed",
+		Edits: replace("candidate.go", "c.postCredit.Store(0)", "")},
 	{Name: "a report ends a later job", Test: "KeepTheirOutcome",
 		Edits: replace("jobtable/claim.go", " || e.Claim.Token != end.Token", "")},
 	{Name: "an end that a successor follows is not listed", Test: "SendsItsSuccessor",

@@ -41,8 +41,9 @@ type expectation struct {
 	uncertain bool // a command with an unknown outcome may take effect after a later one
 }
 
-// Each job is delivered once, with its last value and not early, unless it was canceled in time. The seed
-// determines the commands and faults, but not the interleaving of goroutines.
+// Each job is delivered once, with its last value and not early, unless it was canceled in time. Most delayed ones are
+// posted, and a listing that is complete has each of those that is due in an hour. The seed determines the commands
+// and faults, but not the interleaving of goroutines.
 func TestModelDeliversEachJobOnce(t *testing.T) {
 	sample.Seeds(t, 0, 1, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
@@ -160,6 +161,9 @@ func (m *model) runJob(rng *rand.Rand, id string) expectation {
 	}
 	send := func(ctx context.Context, s *scheduler.Service) error { return s.Send(ctx, req) }
 	retried := m.retry(rng, send)
+	if action == 0 {
+		m.checkListed(id)
+	}
 	e := expectation{id: id, value: id, notBefore: req.Due}
 	time.Sleep(upTo(rng, 10))
 	req.Record.Value = []byte("second")
@@ -186,6 +190,17 @@ func (m *model) runJob(rng *rand.Rand, id string) expectation {
 		}
 	}
 	return e
+}
+
+func (m *model) checkListed(id string) {
+	ctx, cancel := context.WithTimeout(m.t.Context(), 20*time.Second)
+	defer cancel()
+	if scheduler.AwaitPosted(ctx, m.cluster.Client(), topic) != nil {
+		return
+	}
+	if _, found, err := scheduler.Get(ctx, m.cluster.Client(), topic, id); !found && err == nil {
+		m.t.Errorf("violates listed: the table lacks %s, whose Send has returned", id)
+	}
 }
 
 func (m *model) verify(jobs []expectation) {

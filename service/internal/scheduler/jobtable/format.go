@@ -30,6 +30,7 @@ const (
 	ifFreeField    = 6
 	followsField   = 7
 	identifyField  = 8
+	postedField    = 9
 
 	// The optional fields of an entry.
 	entryDiscardedField = 1
@@ -101,6 +102,9 @@ type Command struct {
 	// Follows marks a Replace as the successor of the job that was delivered at this time, unless it is 0. It then
 	// replaces only the successor of that job or of an earlier one. Release 0.10.0 ignores it.
 	Follows int64
+	// PostedAt is the time of the Send, if that returns once the command is stored, and otherwise 0. It decides whether
+	// the job is a repeat, however late the owner gets to it. Release 0.10.0 ignores it.
+	PostedAt int64
 }
 
 // Encode returns the stored form of c.
@@ -137,6 +141,9 @@ func (c Command) Encode() []byte {
 	if c.Identify {
 		w.Field(identifyField, func(w *wire.Writer) { w.Bool(true) })
 	}
+	if c.PostedAt != 0 {
+		w.Field(postedField, func(w *wire.Writer) { w.Int64(c.PostedAt) })
+	}
 	return w.Bytes()
 }
 
@@ -162,6 +169,8 @@ func DecodeCommand(b []byte) (Command, error) {
 			c.Follows = r.Int64()
 		case identifyField:
 			c.Identify = r.Bool()
+		case postedField:
+			c.PostedAt = r.Int64()
 		}
 	})
 	switch {
@@ -171,7 +180,7 @@ func DecodeCommand(b []byte) (Command, error) {
 		return c, fmt.Errorf("unknown operation %d", c.Op)
 	case c.ID == "":
 		return c, errors.New("the ID is empty")
-	case !isTime(c.Due) || !isTime(c.Window):
+	case !isTime(c.Due) || !isTime(c.Window) || !isTime(c.PostedAt):
 		return c, errTimeRange
 	case !c.End.Status.IsFinal():
 		return c, fmt.Errorf("a job cannot end with status %d", c.End.Status)

@@ -48,7 +48,7 @@ func TestOptionalFieldsFollowTheReleasedFormat(t *testing.T) {
 }
 
 func requireDecodes[T interface{ Encode() []byte }](t *testing.T, want T, decode func([]byte) (T, error)) {
-	for _, laterField := range [][]byte{nil, {9, 1, 42}} {
+	for _, laterField := range [][]byte{nil, {99, 1, 42}} {
 		got, err := decode(append(want.Encode(), laterField...))
 		require.NoError(t, err)
 		require.Equal(t, want, got)

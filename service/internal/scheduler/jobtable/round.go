@@ -116,8 +116,10 @@ func (r *Round) Apply(c Command) (err error) {
 }
 
 // stateOf returns the state of an ID, or 0 if it is unknown or its window has ended.
-func (r *Round) stateOf(key Key) State {
-	if it := r.Index.items[key]; it != nil && (it.isUnfinished() || r.Now < it.at) {
+func (r *Round) stateOf(key Key) State { return r.stateAt(key, r.Now) }
+
+func (r *Round) stateAt(key Key, at int64) State {
+	if it := r.Index.items[key]; it != nil && (it.isUnfinished() || at < it.at) {
 		return it.state
 	}
 	return 0
@@ -125,7 +127,7 @@ func (r *Round) stateOf(key Key) State {
 
 // isRepeat reports whether a command is a new job that has to give way to the one with its ID.
 func (r *Round) isRepeat(key Key, c Command) bool {
-	state := r.stateOf(key)
+	state := r.stateAt(key, min(cmp.Or(c.PostedAt, r.Now), r.Now))
 	if state != Pending && state != Delivered || r.wentToDeletedTopic(key) {
 		return false
 	}
@@ -283,9 +285,10 @@ func (r *Round) DeliverDue(at int64) error {
 	return nil
 }
 
-// Expire forgets the IDs whose windows have ended.
-func (r *Round) Expire() {
-	for r.bytes = 0; !r.Full() && r.Index.finished.hasDue(r.Now); r.bytes += stepBytes / 4 { // faster than IDs are added
+// Expire forgets the IDs whose windows have ended by a time. All commands that had been stored by then must have been
+// applied, because a posted one may repeat such an ID.
+func (r *Round) Expire(at int64) {
+	for r.bytes = 0; !r.Full() && r.Index.finished.hasDue(min(at, r.Now)); r.bytes += stepBytes / 4 { // faster than IDs are added
 		r.write(r.Index.finished[0].key, nil)
 	}
 }

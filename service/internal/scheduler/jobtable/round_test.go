@@ -41,7 +41,7 @@ func (f *fakeTable) round(now int64, commands ...Command) Checkpoint {
 		require.NoError(f.t, r.Apply(c))
 	}
 	require.NoError(f.t, r.DeliverDue(now))
-	r.Expire()
+	r.Expire(now)
 	checkpoint, from := r.Checkpoint(), len(f.log)
 	for _, e := range r.Deliveries {
 		f.delivered = append(f.delivered, fmt.Sprint(string(e.Payload.Value), "@", now))
@@ -290,4 +290,26 @@ func TestSuccessorKeepsItsPredecessorsTimeInCommandAndEntry(t *testing.T) {
 	entry, err := DecodeEntry(Entry{Head: Head{State: Pending}, Follows: 7}.Encode())
 	require.NoError(t, err)
 	require.EqualValues(t, 7, entry.Follows)
+}
+
+func TestPostedJobIsARepeatByTheTimeOfItsSend(t *testing.T) {
+	for postedAt, isRepeat := range map[int64]bool{window: true, window + 1: false, 0: false} {
+		f := &fakeTable{t: t, maxIDs: 1}
+		f.round(1, command(Send, "a", 0))
+		repeat := command(Send, "a", 0)
+		repeat.PostedAt = postedAt
+		repeat, err := DecodeCommand(repeat.Encode())
+		require.NoError(t, err)
+		f.round(10*window, repeat)
+		require.Equal(t, isRepeat, len(f.delivered) == 1, postedAt)
+	}
+}
+
+func TestSenderWhoseClockIsAheadCannotEndAWindow(t *testing.T) {
+	f := &fakeTable{t: t, maxIDs: 1}
+	f.round(1, command(Send, "a", 0))
+	repeat := command(Send, "a", 0)
+	repeat.PostedAt = 10 * window
+	f.round(2, repeat)
+	require.Len(t, f.delivered, 1)
 }
