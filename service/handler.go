@@ -47,7 +47,7 @@ func MaxOutage(d time.Duration) HandlerOption {
 }
 
 // LongJobs lets each call of a handler run for d, also if its partition has to move meanwhile. It sets Timeout and Grace
-// to d, and Consumer.RebalanceTimeout to a minute more. Zero changes nothing, and the limit is 24 days and 20 hours. The calls
+// to d, and Consumer.RebalanceTimeout to a minute more. Zero changes nothing, and the limit is about 24 days. The calls
 // still start again if the App loses contact with its brokers for Consumer.SessionTimeout.
 //
 // A stop cancels the calls after 60% of [Config.ShutdownTimeout]. LongJobs leaves that alone, because the process's

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -103,10 +104,12 @@ func TestLongJobsWarnsIfAStopCutsThemShort(t *testing.T) {
 	}
 }
 
+const longestJobs = math.MaxInt32*time.Millisecond - time.Minute
+
 func TestLongestLongJobsRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := openFixture(t, Config{ShutdownTimeout: -1})
-		Handle(f.App, "encode", inbox, ignoreValue, LongJobs((24*24+20)*time.Hour))
+		Handle(f.App, "encode", inbox, ignoreValue, LongJobs(longestJobs))
 		stop := f.goRun()
 		time.Sleep(time.Minute)
 		require.NoError(t, stop())

@@ -113,16 +113,16 @@ func (u *usersFile) verify(name, password string) bool {
 }
 
 var (
-	lineBreak   = regexp.MustCompile(`\r\n|\r|\n`)
-	userComment = regexp.MustCompile(`(^|\s)#.*`)
-	quoted      = regexp.MustCompile(`^(".*"|'.*'|“.*”|‘.*’)$`)
+	lineBreak       = regexp.MustCompile(`\r\n|\r|\n`)
+	userComment     = regexp.MustCompile(`(^|\s)#.*`)
+	beginsWithQuote = regexp.MustCompile(`^["'“‘]`)
 	// htpasswdHash matches the output of htpasswd, whose files look like a users file.
 	htpasswdHash = regexp.MustCompile(`^(\$(2[abxy]|apr1|5|6)\$.{20,}|\{SHA\}.{28})$`)
 )
 
 // parseUsers returns the passwords in a users file, by name. Each line is NAME:PASSWORD or empty.
 // As in a shell, a # that begins a word begins a comment. Spaces around a name or a password are
-// ignored. Quotes are not, so onQuoted gets the number of each line that has them around either, or around both.
+// ignored. Quotes are not, so onQuoted gets the number of each line in which either begins with one.
 func parseUsers(contents []byte, onQuoted func(line int)) (map[string]string, error) {
 	passwords := make(map[string]string)
 	for i, line := range lineBreak.Split(string(contents), -1) {
@@ -142,7 +142,7 @@ func parseUsers(contents []byte, onQuoted func(line int)) (map[string]string, er
 		case htpasswdHash.MatchString(password):
 			return nil, fmt.Errorf("line %d has a hash from htpasswd; give the password itself, which SCRAM needs", i+1)
 		}
-		if quoted.MatchString(name) || quoted.MatchString(password) || quoted.MatchString(line) {
+		if beginsWithQuote.MatchString(name) || beginsWithQuote.MatchString(password) { // a comment may have the other one
 			onQuoted(i + 1)
 		}
 		passwords[name] = password

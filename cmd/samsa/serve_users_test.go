@@ -62,12 +62,12 @@ func TestParseUsersNamesTheLineWithoutQuotingIt(t *testing.T) {
 
 func TestUsersFileWarnsOfQuotes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users")
-	require.NoError(t, os.WriteFile(path, []byte("ann:\"s3cret\"\nbob:it's\n'cy':s3cret\n\"di:s3cret\"\ned:\"s3cret\n"), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte("ann:\"s3cret\"\nbob:it's\n'cy':s3cret\n\"di:s3cret\"\ned:\"s3cret #2\"\n"), 0o600))
 	var logged strings.Builder
 	users, err := openUsersFile(path, slog.New(slog.NewTextHandler(&logged, nil)))
 	require.NoError(t, err)
 	require.True(t, users.verify("ann", `"s3cret"`))
-	require.Equal(t, []string{"line=1", "line=3", "line=4"}, regexp.MustCompile(`line=\d`).FindAllString(logged.String(), -1))
+	require.Equal(t, []string{"line=1", "line=3", "line=4", "line=5"}, regexp.MustCompile(`line=\d`).FindAllString(logged.String(), -1))
 	require.NotContains(t, logged.String(), "s3cret")
 }
 

@@ -155,7 +155,9 @@ func (n *Dialer) flagHintForDialError(err error) string {
 	case !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET):
 		return ""
 	case n.tlsDir == "":
-		return "the connection is closed at once; if the brokers use TLS, give -tls\n" + dirHint
+		return "the connection is closed at once; if the brokers use TLS, give -tls; " + kafkaPortHint + "\n" + dirHint
 	}
-	return "the connection is closed at once; if the brokers use no TLS, leave out -tls"
+	return "the connection is closed at once; if the brokers use no TLS, leave out -tls; " + kafkaPortHint
 }
+
+const kafkaPortHint = "if this is the port of -kafka, give that of -listen instead"
