@@ -21,7 +21,7 @@ var drainMistakes = overlay.Suite{Search: "-test.run=^TestModel$", Seeds: 30, Bu
 	{Name: "barriers count as new work", Rules: "drains",
 		Edits: overlay.Replace(admission, "err != nil && r.onlyDeletesOrMarks(b, role)", "@ && role == topics.Wait")},
 	{Name: "waiting jobs may take all of the handlers' space", Test: "WaitingJobs",
-		Edits: overlay.Replace(admission, "r.claimHandlerSpace(p, b, 8)", "0, nil")},
+		Edits: overlay.Replace(admission, "the disk\n\t\t\tclaimed, err = r.claimHandlerSpace(p, b, 8)", "the disk\nclaimed, err = 0, nil")},
 	{Name: "waiting jobs may fill a follower", Test: "WaitingJobs",
 		Edits: overlay.Replace(admission, "r.env.usableWhenFollowerFilled(r.ID)", "@ * 0")},
 	{Name: "a broker forgets its full disk in a restart", Test: "AfterARestart",
