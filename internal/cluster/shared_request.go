@@ -87,8 +87,7 @@ func (r *ProducerRouter) tryShareRequest(st partition.State, req partition.Produ
 }
 
 // SendRequests implements [produce.DispatchCluster].
-func (r *ProducerRouter) SendRequests() bool {
-	sent := len(r.collected) > 0
+func (r *ProducerRouter) SendRequests() {
 	for _, request := range r.collected {
 		request.sender.open = nil
 		go func() {
@@ -98,7 +97,6 @@ func (r *ProducerRouter) SendRequests() bool {
 	}
 	clear(r.collected)
 	r.collected = r.collected[:0]
-	return sent
 }
 
 // Produce implements [multiproduce.Sender].

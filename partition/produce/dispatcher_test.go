@@ -25,9 +25,9 @@ type bufferingCluster struct {
 	leader   func(partition.ID) partition.BrokerID
 	calls    atomic.Int32
 
-	extraDelay map[partition.BrokerID]time.Duration // by leader
-	unsent     bool                                 // an attempt for another broker awaits SendRequests
-	requests   atomic.Int32                         // calls of SendRequests that had new attempts
+	extraDelay func(partition.ID) time.Duration
+	unsent     bool         // an attempt for another broker awaits SendRequests
+	requests   atomic.Int32 // calls of SendRequests that had new attempts
 }
 
 func newBufferingCluster(ackDelay time.Duration) *bufferingCluster {
@@ -36,6 +36,8 @@ func newBufferingCluster(ackDelay time.Duration) *bufferingCluster {
 		refuses: func(int32) bool { return false },
 		code:    func(int32) partition.Code { return partition.OK },
 		leader:  func(partition.ID) partition.BrokerID { return partition.NoBroker },
+
+		extraDelay: func(partition.ID) time.Duration { return 0 },
 	}
 	c.partitions = 2 * minSyncCallsForBurst
 	c.delay = time.Millisecond
@@ -45,13 +47,11 @@ func newBufferingCluster(ackDelay time.Duration) *bufferingCluster {
 func (c *bufferingCluster) CanStartAttempt(partition.ID) bool               { return true }
 func (c *bufferingCluster) RemoteLeader(id partition.ID) partition.BrokerID { return c.leader(id) }
 
-func (c *bufferingCluster) SendRequests() bool {
-	sent := c.unsent
-	c.unsent = false
-	if sent {
+func (c *bufferingCluster) SendRequests() {
+	if c.unsent {
 		c.requests.Add(1)
 	}
-	return sent
+	c.unsent = false
 }
 
 func (c *bufferingCluster) StartAttempt(req partition.ProduceRequest, b log.Batch, notify func()) func(context.Context) (partition.ProduceResponse, error) {
@@ -67,7 +67,7 @@ func (c *bufferingCluster) StartAttempt(req partition.ProduceRequest, b log.Batc
 	}
 	result := make(chan partition.Code, 1)
 	c.unsent = c.unsent || c.leader(req.ID) != partition.NoBroker
-	time.AfterFunc(c.ackDelay+c.extraDelay[c.leader(req.ID)], func() {
+	time.AfterFunc(c.ackDelay+c.extraDelay(req.ID), func() {
 		result <- c.code(n)
 		notify()
 	})

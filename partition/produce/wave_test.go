@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -71,28 +72,24 @@ func TestRefusalDoesNotMakeLeaderNear(t *testing.T) {
 
 // runWaves has one goroutine per partition send for a second. They begin at different times, and think for a
 // moment between their records. The leaders have had the round trip unloaded before. It returns the longest latency
-// by leader.
-func runWaves(t *testing.T, c *bufferingCluster, waitingCalls int32, unloaded time.Duration) map[partition.BrokerID]time.Duration {
+// by partition.
+func runWaves(t *testing.T, c *bufferingCluster, waitingCalls int32, unloaded time.Duration) []time.Duration {
 	p := startBurstProducer(t, Config{}, c)
 	synctest.Wait()
 	for _, leader := range []partition.BrokerID{partition.NoBroker, 1, 2} {
-		p.dispatcher.lanes[leader] = &lane{shortest: unloaded}
+		p.dispatcher.lanes[leader] = &lane{shortest: unloaded, isLocal: leader == partition.NoBroker}
 	}
 	p.syncCalls.Store(waitingCalls)
-	var mu sync.Mutex
-	longest := make(map[partition.BrokerID]time.Duration)
+	longest := make([]time.Duration, c.partitions)
 	var senders sync.WaitGroup
 	for part := range c.partitions {
-		leader := c.leader(partition.ID{Partition: partition.PartitionID(part)})
 		senders.Go(func() {
 			for end := time.Now().Add(time.Second); time.Now().Before(end); {
 				time.Sleep(time.Duration(1+part) * 37 * time.Microsecond)
 				began := time.Now()
 				_, err := p.SendSync(t.Context(), recordFor(part, "v"))
 				assert.NoError(t, err)
-				mu.Lock()
-				longest[leader] = max(longest[leader], time.Since(began))
-				mu.Unlock()
+				longest[part] = max(longest[part], time.Since(began))
 			}
 		})
 	}
@@ -118,10 +115,12 @@ func TestSlowLeaderDelaysOthersByAtMostTheirRoundTrip(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newBufferingCluster(roundTrip)
 			c.leader = twoLeaders
-			c.extraDelay = map[partition.BrokerID]time.Duration{2: slow - roundTrip}
+			c.extraDelay = func(id partition.ID) time.Duration { return time.Duration(twoLeaders(id)-1) * (slow - roundTrip) }
 			longest := runWaves(t, c, minSyncCallsForWaves, time.Millisecond)
-			require.LessOrEqual(t, longest[1], 3*roundTrip, "the previous request, the slow leader and its own")
-			require.LessOrEqual(t, longest[2], 2*slow+roundTrip)
+			for part := 0; part < c.partitions; part += 2 {
+				require.LessOrEqual(t, longest[part], 3*roundTrip, "the previous request, the slow leader and its own")
+				require.LessOrEqual(t, longest[part+1], 2*slow+roundTrip)
+			}
 		})
 	}
 }
@@ -130,21 +129,56 @@ func TestBatchesWaitForNoWaveWhileFewCallsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBufferingCluster(4 * time.Millisecond)
 		c.leader = twoLeaders
-		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForBurst, time.Millisecond)[1])
+		require.Equal(t, c.ackDelay, slices.Max(runWaves(t, c, minSyncCallsForWaves-1-int32(c.partitions), time.Millisecond)))
 	})
 }
 
-func TestOwnBrokerAloneWaitsForNoWave(t *testing.T) {
+func TestOwnBrokerGetsItsBatchesInWaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBufferingCluster(4 * time.Millisecond)
-		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForWaves, time.Millisecond)[partition.NoBroker])
+		moments := make(map[time.Time]bool)
+		c.refuses = func(int32) bool {
+			moments[time.Now()] = true
+			return false
+		}
+		runWaves(t, c, minSyncCallsForWaves, time.Millisecond)
+		require.LessOrEqual(t, len(moments), int(time.Second/c.ackDelay)+2*c.partitions)
 	})
+}
+
+func TestSlowPartitionOfOwnBrokerDelaysOthersByAtMostTwoRoundTrips(t *testing.T) {
+	const roundTrip = 2 * time.Millisecond
+	for _, slow := range []time.Duration{3 * time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond, 5 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newBufferingCluster(roundTrip)
+			c.extraDelay = func(id partition.ID) time.Duration {
+				if id.Partition == 1 {
+					return slow - roundTrip
+				}
+				return 0
+			}
+			longest := runWaves(t, c, minSyncCallsForWaves, time.Millisecond)
+			require.LessOrEqual(t, slices.Max(slices.Delete(longest, 1, 2)), 3*roundTrip, "beside %v", slow)
+		})
+	}
+}
+
+func TestLocalWaveEndsWithItsLastResult(t *testing.T) {
+	sentAt := time.Unix(1000, 0)
+	l := lane{isLocal: true, sentAt: sentAt, unanswered: 2}
+	l.recordResponse(sentAt, sentAt.Add(-time.Second), false) // of an overdue wave
+	for range 2 {
+		require.Equal(t, sentAt, l.sentAt)
+		l.recordResponse(sentAt.Add(time.Millisecond), sentAt, true)
+	}
+	require.Zero(t, l.sentAt)
+	require.Equal(t, time.Millisecond, l.roundTrip)
 }
 
 func TestBatchesWaitForNoWaveIfTheNetworkTakesTheTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBufferingCluster(10 * time.Millisecond)
 		c.leader = twoLeaders
-		require.Equal(t, c.ackDelay, runWaves(t, c, minSyncCallsForWaves, c.ackDelay)[1])
+		require.Equal(t, c.ackDelay, slices.Max(runWaves(t, c, minSyncCallsForWaves, c.ackDelay)))
 	})
 }
