@@ -52,6 +52,15 @@ func cachedBytes(t *testing.T, m *Memory, logs ...*Log) []int {
 	return sizes
 }
 
+func TestCacheYieldsAtMostHalfOfItsBudgetToBuffers(t *testing.T) {
+	const budget = 64 << 10
+	m := NewMemory(budget)
+	for _, step := range []struct{ charge, used int }{{budget/2 - 1, budget/2 - 1}, {budget, budget / 2}, {-budget, budget/2 - 1}, {1 - budget/2, 0}} {
+		m.charge(step.charge)
+		require.Equal(t, step.used, m.usedBytes)
+	}
+}
+
 func TestSharedCacheEvictsOldestChunks(t *testing.T) {
 	fsys, m := NewMemFS(), NewMemory(64<<10)
 	var logs []*Log

@@ -58,7 +58,7 @@ func TestCheckpointRetriesLogAfterTransientError(t *testing.T) {
 }
 
 func TestCheckpointSyncsMoreLogsAtOnceIfThereAreMany(t *testing.T) {
-	for logs, want := range map[int]int{255: 1, 256: 2, 512: 3} {
+	for logs, want := range map[int]int{2: 1, 255: 1, 256: 2, 512: 4} {
 		var atOnce int
 		f := newJoinedFixture(t, logs, journal.Config{Each: func(n int, _ func(int)) { atOnce = max(atOnce, n) }})
 		for i := range logs {

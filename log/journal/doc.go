@@ -30,7 +30,8 @@
 //
 // A member requests a round with [RoundMember.RequestRound]. A round takes the unflushed batches of
 // all waiting members, commits them in one frame, and reports the result to each. It waits for
-// nothing but that fsync: it skips a log that is syncing its segment or must do so.
+// nothing but that fsync. A log stays in the rounds while a checkpoint syncs its segment, and while its own
+// background work runs ([RoundMember.StartTasks]). A round skips a log that is busy otherwise.
 //
 // A log whose flushes go to the journal appends to a buffer, as far as a [Pledger] promises disk space
 // for it. [Buffers.Write] enforces the buffers' deadline. A log that cannot write its buffer

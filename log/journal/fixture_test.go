@@ -39,8 +39,9 @@ type fixture struct {
 
 type fakeLog struct {
 	*journal.RoundMember
-	syncs   int
-	syncErr error
+	syncs      int
+	writeBacks int
+	syncErr    error
 
 	entry     journal.Entry // for the next round
 	commitErr error         // from the last round
@@ -51,6 +52,12 @@ func (l *fakeLog) SyncSegments() error {
 	return l.syncErr
 }
 
+func (l *fakeLog) WriteBack() error {
+	l.writeBacks++
+	return l.syncErr
+}
+
+func (l *fakeLog) WriteBufferEarly() error            { return nil }
 func (l *fakeLog) CanCommit() bool                    { return true }
 func (l *fakeLog) BeginCommit() (journal.Entry, bool) { return l.entry, true }
 func (l *fakeLog) EndCommit(_ bool, err error)        { l.commitErr = err }

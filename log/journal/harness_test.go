@@ -117,12 +117,13 @@ func (b *broker) append(i, padding int) error {
 	return err
 }
 
-// write appends a record and flushes it.
+// write appends a record, flushes it, and does the background work that follows from that.
 func (b *broker) write(i, padding int) error {
 	if err := b.append(i, padding); err != nil {
 		return err
 	}
 	err := <-b.startFlush(b.logs[i])
+	journal.MemberOf(b.journal, b.logs[i]).StartTasks(func(task func()) { task() })
 	if err == nil {
 		require.Equal(b.t, b.logs[i].End(), b.logs[i].Flushed())
 	}

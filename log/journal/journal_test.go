@@ -230,7 +230,7 @@ func TestFlushChoosesBetweenJournalAndSegment(t *testing.T) {
 	writes(b, 8, 0, 0)
 	require.Equal(t, segment, writes(b, 3, 0, 0), "a log that has become the only busy one")
 	require.Equal(t, shared, writes(b, 6, 100<<10, 1, 0))
-	require.Equal(t, segment, writes(b, 1, 0, 1), "a log with much unsynced data")
+	require.Equal(t, []string{"journal", "segment"}, writes(b, 1, 0, 1), "a log with much unsynced data")
 	require.Equal(t, shared, writes(b, 1, 0, 0), "the next such log waits for its turn")
 	b.requireDurable()
 }

@@ -131,6 +131,29 @@ func TestBufferedBatchOfLeaderStaysCachedAfterItIsWritten(t *testing.T) {
 	}))
 }
 
+func TestBufferedBatchIsCachedOnlyIfLogHasBeenReadLately(t *testing.T) {
+	for unread, wantCached := range map[int]bool{32 << 10: true, 32<<10 + 1: false} {
+		b := newBusyBroker(t, journal.Config{})
+		b.reserve.limit.Store(1 << 20)
+		b.writeRounds(1)
+		l := b.logs[0]
+		lastIsCached := func(sizes ...int) bool {
+			for _, size := range sizes {
+				_, err := l.Append(1, batchOfSize(t, size))
+				require.NoError(t, err)
+			}
+			require.NoError(t, b.writeBuffers())
+			return countCalls(b.disk, anyDiskCall, "*", func() {
+				_, err := l.Read(l.End()-1, l.End(), 1<<20)
+				require.NoError(t, err)
+			}) == 0
+		}
+		require.True(t, lastIsCached(100))
+		require.Equal(t, wantCached, lastIsCached(1<<10, unread-1<<10, 100))
+		require.True(t, lastIsCached(100), "a reader has arrived")
+	}
+}
+
 func TestDeletionWaitsForFlushThatFailsWithoutBuffer(t *testing.T) {
 	b := newBusyBroker(t, journal.Config{})
 	l := b.logs[0]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,10 +98,18 @@ func (h *host) sendUntilRefused() {
 	h.t.Fatal("a full disk accepts records without limit")
 }
 
+// fillBuffers sends while the early writes of the buffers are held up, until the buffers are nearly full. The writes
+// continue after the event.
+func (h *host) fillBuffers(event func()) {
+	h.t.Helper()
+	defer h.disk.Hold(logtest.Write, segmentFiles)()
+	h.sendWaves(55, 1000)
+	event()
+}
+
 func TestLateWritesBorrowFromReserveWhenAnotherProgramFillsDisk(t *testing.T) {
 	withBusyHost(t, samsa.TopicConfig{}, func(t *testing.T, h *host) {
-		h.sendWaves(50, 1000)
-		h.fillDisk()
+		h.fillBuffers(h.fillDisk)
 		h.sendUntilRefused()
 		h.requireAckedReadable()
 		require.NoError(t, h.broker.Close(), "every segment is complete")
@@ -112,7 +121,7 @@ func TestLateWritesBorrowFromReserveWhenAnotherProgramFillsDisk(t *testing.T) {
 
 func TestBufferedRecordsAreRecoveredOnDiskThatIsStillFull(t *testing.T) {
 	withBusyHost(t, samsa.TopicConfig{}, func(t *testing.T, h *host) {
-		h.sendWaves(55, 1000)
+		h.fillBuffers(func() { h.disk.Fail(errors.New("killed")) })
 		h.kill()
 		h.fillDisk()
 		h.open()
@@ -122,8 +131,7 @@ func TestBufferedRecordsAreRecoveredOnDiskThatIsStillFull(t *testing.T) {
 
 func TestBuffersNeverExceedWhatReserveHolds(t *testing.T) {
 	withBusyHost(t, samsa.TopicConfig{}, func(t *testing.T, h *host) {
-		h.sendWaves(55, 1000)
-		h.fillDisk()
+		h.fillBuffers(h.fillDisk)
 		time.Sleep(time.Second) // the late writes use up the space for buffers
 		h.disk.Limit(hostDiskBytes)
 		h.segmentWrites.Store(0)
@@ -144,8 +152,10 @@ func TestFailedLateWritesLoseNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBusyHost(t, samsa.TopicConfig{}, func(t *testing.T, h *host) {
-				h.sendWaves(55, 1000)
-				h.stealReleasedSpace()
+				h.fillBuffers(func() {
+					h.stealReleasedSpace()
+					h.fillDisk()
+				})
 				time.Sleep(3 * time.Minute) // several checkpoints of the journal are due
 				require.NoError(t, h.broker.Err())
 				h.sendUntilRefused()
@@ -238,5 +248,22 @@ func TestHungSegmentDelaysNeitherRoundsNorOtherLateWrites(t *testing.T) {
 			synctest.Wait()
 			require.GreaterOrEqual(t, h.segmentWrites.Load(), int64(partitions-1))
 		}
+	})
+}
+
+func TestBusyPartitionWaitsForNoSyncOfASegment(t *testing.T) {
+	withBusyHost(t, samsa.TopicConfig{}, func(t *testing.T, h *host) {
+		var syncs atomic.Int32
+		h.disk.Before(func(op logtest.Op, name string) {
+			if op == logtest.Sync && strings.Contains(name, topic) && strings.HasSuffix(name, ".log") {
+				syncs.Add(1)
+				time.Sleep(time.Second)
+			}
+		})
+		began := time.Now()
+		h.sendWaves(50, 20<<10)
+		require.Less(t, time.Since(began), time.Second)
+		require.Greater(t, syncs.Load(), int32(1), "the others pass a sync that hangs")
+		h.requireAckedReadable()
 	})
 }

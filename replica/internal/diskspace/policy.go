@@ -29,10 +29,10 @@ func (u Usage) ReserveSize(capacity int64) int64 {
 }
 
 // BufferSpace returns how much of the reserve is for the write buffers of the given number of busy logs,
-// on a disk of the given capacity. It is at most limit.
-func BufferSpace(logs int, capacity, limit int64) int64 {
+// on a disk of the given capacity, in a process with the given memory.
+func BufferSpace(logs int, capacity, memory int64) int64 {
 	const bytesPerLog = 64 << 10 // the largest buffer
-	return min(int64(logs)*bytesPerLog, capacity/64, limit)
+	return min(int64(logs)*bytesPerLog, capacity/64, max(memory/64, 8<<20), 32<<20)
 }
 
 // ShouldCompactEarly reports whether a log should be compacted at once because space is low. It has

@@ -41,3 +41,19 @@ func TestShouldReclaimWeighsWorkAgainstNeed(t *testing.T) {
 	require.False(t, ShouldReclaim(1<<20, 11<<20, true))
 	require.False(t, ShouldReclaim(1000, 100, true))
 }
+
+func TestBufferSpaceFollowsLogsDiskAndMemory(t *testing.T) {
+	const mib, gib = 1 << 20, 1 << 30
+	for name, c := range map[string]struct {
+		logs                   int
+		capacity, memory, want int64
+	}{
+		"few logs":      {16, 100 * gib, 16 * gib, mib},
+		"small disk":    {1000, 256 * mib, 16 * gib, 4 * mib},
+		"little memory": {1000, 100 * gib, 256 * mib, 8 * mib},
+		"some memory":   {1000, 100 * gib, gib, 16 * mib},
+		"much memory":   {1000, 100 * gib, 16 * gib, 32 * mib},
+	} {
+		require.Equal(t, c.want, BufferSpace(c.logs, c.capacity, c.memory), name)
+	}
+}
