@@ -173,6 +173,16 @@ func (r Record) Equal(other Record) bool {
 		slices.EqualFunc(r.Headers, other.Headers, func(a, b Header) bool { return a.Key == b.Key && same(a.Value, b.Value) })
 }
 
+// Header returns the value of the last header with the given name, and whether there is one.
+func (r Record) Header(name string) (value []byte, ok bool) {
+	for _, h := range slices.Backward(r.Headers) {
+		if h.Key == name {
+			return h.Value, true
+		}
+	}
+	return nil, false
+}
+
 // StoredPartition returns the key under which [ExternalOffsets] stores the offset for a received
 // record's partition.
 func (r Record) StoredPartition() StoredPartition {
