@@ -29,6 +29,7 @@ ignore (
 	./examples/three
 	./internal/kafka/sharetest
 	./internal/test/bank
+	./internal/test/batches
 	./internal/test/bench
 	./internal/test/bugs
 	./internal/test/bulkwork

@@ -152,7 +152,9 @@ type waitingRecord struct {
 
 func (w waitingRecord) String() string {
 	event := "is scheduled to be handled"
-	if w.Retry {
+	if w.AwaitsBatch {
+		event = "will be handled in a batch"
+	} else if w.Retry {
 		event = "will be retried"
 	}
 	record := fmt.Sprintf("record %s/%d@%d", w.Topic, w.Number, w.Offset)

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -69,17 +70,8 @@ func LongJobs(d time.Duration) HandlerOption {
 // been called already, Run fails. A missing permission or a condition of the cluster, such as a topic that
 // does not fit, pauses only this handler, with an ERROR and a health problem.
 func Handle[T any](a *App, group string, topic Topic[T], fn func(context.Context, T) error, options ...HandlerOption) {
-	err := a.declareInput(topic.declaration())
-	if fn == nil {
-		err = errNilFunction
-	}
-	a.fail(groupPartName(group), err)
 	cfg := a.handlerConfig(group, topic.Codec.Name, nil, options)
-	if topic.HandledBy != nil {
-		cfg.Consumer.CommitRetention = cmp.Or(cfg.Consumer.CommitRetention, unlimitedCommitRetention)
-	}
-	a.needGroup(samsa.MayHandle, cfg)
-	a.registerHandler(topic.declaration(), cfg, func(ctx context.Context) error {
+	registerTopicHandler(a, group, topic, cfg, fn == nil, func(ctx context.Context, cfg handle.Config) error {
 		if !a.hasHandlerMiddleware() {
 			return handle.RunTyped(ctx, a.client, cfg, topic.Codec, fn)
 		}
@@ -87,6 +79,20 @@ func Handle[T any](a *App, group string, topic Topic[T], fn func(context.Context
 			return a.callHandler(ctx, Call{Group: group}, func(ctx context.Context) error { return fn(ctx, value) })
 		})
 	})
+}
+
+// registerTopicHandler declares a topic, and registers run as the handler of a group.
+func registerTopicHandler[T any](a *App, group string, topic Topic[T], cfg handle.Config, isNil bool, run func(context.Context, handle.Config) error) {
+	err := a.declareInput(topic.declaration())
+	if isNil {
+		err = errNilFunction
+	}
+	a.fail(groupPartName(group), err)
+	if topic.HandledBy != nil {
+		cfg.Consumer.CommitRetention = cmp.Or(cfg.Consumer.CommitRetention, unlimitedCommitRetention)
+	}
+	a.needGroup(samsa.MayHandle, cfg)
+	a.registerHandler(topic.declaration(), cfg, func(ctx context.Context) error { return run(ctx, cfg) })
 }
 
 func groupPartName(group string) string { return fmt.Sprintf("group %q", group) }
@@ -111,9 +117,22 @@ func (a *App) registerGroup(group string, run func(context.Context) error) {
 	a.groups = append(a.groups, group)
 }
 
-// handlerConfig returns the configuration of a group that handles a topic. A bad option fails the App. defaults may
-// be nil, and precedes all options.
+// A callKind says what a handler gets in each call.
+type callKind uint8
+
+const (
+	singleRecords callKind = iota
+	batches
+)
+
+// handlerConfig is configureHandler for single records.
 func (a *App) handlerConfig(group, topic string, defaults HandlerOption, options []HandlerOption) handle.Config {
+	return a.configureHandler(singleRecords, group, topic, defaults, options)
+}
+
+// configureHandler returns the configuration of a group that handles a topic. A bad option fails the App. defaults may
+// be nil, and precedes all options.
+func (a *App) configureHandler(calls callKind, group, topic string, defaults HandlerOption, options []HandlerOption) handle.Config {
 	cfg := handle.Config{
 		Group: group, Topics: []string{topic}, Timeout: defaultHandlerTimeout, Stats: &a.stats, Logger: a.logger, MaxStateKeys: a.deployment.maxStateKeys,
 	}
@@ -134,7 +153,13 @@ func (a *App) handlerConfig(group, topic string, defaults HandlerOption, options
 		defaults(&cfg)
 	}
 	apply("entry of Config.HandlerOptions", a.handlerOptions...)
+	if calls == singleRecords {
+		cfg.BatchWait = 0 // a shared Batch is for the other handlers
+	}
 	apply("option", options...)
+	if calls == singleRecords && cfg.BatchWait != 0 {
+		a.fail(groupPartName(group), errors.New("the option Batch has no effect on a handler of single records; remove it, or use HandleBatch"))
+	}
 	if cfg.StopGrace == 0 && cfg.Grace == defaultGrace {
 		cfg.StopGrace = a.defaultStopGrace(cfg.Timeout)
 	}

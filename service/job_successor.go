@@ -34,14 +34,14 @@ func (a *App) prepareSuccessor(ctx context.Context, req *scheduler.Request) {
 
 // runningJob returns the time at which a job was delivered, if ctx handles it.
 func runningJob(ctx context.Context, topic, id string) (delivered time.Time, ok bool) {
+	if delivered, ok := scheduler.BatchJob(ctx, topic, id); ok {
+		return delivered, true
+	}
 	rec, _ := handle.Current(ctx)
 	if c := currentCall(ctx); c != nil {
 		rec = c.record // has the topic of the input
 	}
-	if rec.Topic == topic && scheduler.IDOf(rec.Headers) == id {
-		return rec.Time, true
-	}
-	return scheduler.BatchJob(ctx, topic, id)
+	return rec.Time, rec.Topic == topic && scheduler.IDOf(rec.Headers) == id
 }
 
 func (a *App) warnOfDroppedSuccessor(topic, id string) {

@@ -1,6 +1,9 @@
 package turns
 
-import "container/heap"
+import (
+	"container/heap"
+	"iter"
+)
 
 // An Entry is a partition's place in at most one [Queue] at a time. Set both fields before the first push.
 type Entry[T any] struct {
@@ -32,6 +35,19 @@ type Turn[T any] struct {
 
 // Len returns the number of entries.
 func (q *Queue[T]) Len() int { return len(q.light) + len(q.heavy) }
+
+// Values yields the partitions in the order of their regular turns. The queue must not change meanwhile.
+func (q *Queue[T]) Values() iter.Seq[T] {
+	return func(yield func(T) bool) {
+		e := q.first
+		for range q.Len() {
+			if !yield(e.Value) {
+				return
+			}
+			e = e.next
+		}
+	}
+}
 
 // Has reports whether e is in q.
 func (q *Queue[T]) Has(e *Entry[T]) bool { return e.queue == q }

@@ -37,6 +37,9 @@ type attemptResult struct {
 // lock, or whose output had to be discarded through no fault of its own.
 var resultNotStarted = attemptResult{failed: true, postponed: true}
 
+// isPlainSuccess reports whether the record can be completed without any I/O.
+func (res *attemptResult) isPlainSuccess() bool { return !res.failed && res.output == nil }
+
 // resultOf converts the error of an attempt into its result.
 func resultOf(err error) attemptResult {
 	if err == nil {

@@ -4,8 +4,10 @@ package handle_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -82,6 +84,45 @@ func BenchmarkBacklog(b *testing.B) {
 				b.ReportMetric(float64(rounds)*bc.wait.Seconds()/took.Seconds(), "of-ideal")
 			}
 		})
+	}
+}
+
+// BenchmarkOrderedBatches compares the CPU time of a record with RunTyped and with RunOrderedBatch, in a backlog
+// of b.N records of 100 bytes.
+func BenchmarkOrderedBatches(b *testing.B) {
+	topic := samsa.JSON[string]("orders")
+	for _, partitions := range []int{1, 6, 200} {
+		for keysName, key := range map[string]func(int) int{"distinct-keys": distinctKeys, "8-keys": eightKeys} {
+			for _, size := range []int{0, 1000, 10_000} {
+				b.Run(fmt.Sprintf("%d-partitions/%s/batch-%d", partitions, keysName, size), func(b *testing.B) {
+					client, producer := openOnDisk(b, partitions)
+					value := strconv.AppendQuote(nil, strings.Repeat("x", 98))
+					for n := range b.N {
+						producer.SendAsync(b.Context(), samsa.Record{Topic: "orders", Key: strconv.AppendInt(nil, int64(key(n)), 10), Value: value}, nil)
+					}
+					require.NoError(b, producer.Close())
+
+					ctx, cancel := context.WithCancel(b.Context())
+					defer cancel()
+					var handled atomic.Int64
+					count := func(n int) error {
+						if handled.Add(int64(n)) == int64(b.N) {
+							cancel()
+						}
+						return nil
+					}
+					cfg := handle.Config{Group: "mail", BatchSize: size, BatchWait: 50 * time.Millisecond}
+					b.ResetTimer()
+					cpuBefore := cpuTime(b)
+					if size == 0 {
+						require.NoError(b, handle.RunTyped(ctx, client, cfg, topic, func(context.Context, string) error { return count(1) }))
+					} else {
+						require.NoError(b, handle.RunOrderedBatch(ctx, client, cfg, topic, func(_ context.Context, batch []string) error { return count(len(batch)) }))
+					}
+					b.ReportMetric(float64(cpuTime(b)-cpuBefore)/float64(b.N), "cpu-ns/op")
+				})
+			}
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 const (
 	memoryBudgetBytes   = 64 << 20 // size of the unfinished records above which partitions are paused; see memoryShare
 	headerOverheadBytes = 40       // size of a decoded header, excluding its key and value
+	itemOverheadBytes   = 400      // approximate size of a window.Item
 )
 
 // A memoryBudget bounds the memory used by a runner's unfinished records. While a worker is idle, it
@@ -82,6 +83,14 @@ func (b *memoryBudget) partitionShare() int {
 }
 
 func (b *memoryBudget) isExceeded() bool { return b.exceeded }
+
+// bytesPerRecord is what an open record costs beyond its data. Only the windows of ordered batches are so large that it matters.
+func (c *Config) bytesPerRecord() int {
+	if c.ordersBatches {
+		return itemOverheadBytes
+	}
+	return 0
+}
 
 func recordSize(rec *samsa.Record) int {
 	n := len(rec.Key) + len(rec.Value)

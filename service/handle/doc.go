@@ -14,8 +14,8 @@
 //	Permanent(err)        it becomes a dead letter immediately
 //	Later(d, err)         it is retried after d, and the attempt does not count
 //
-// [RunBatch] passes several records to each call, and a [Mux] dispatches them by topic and header. A
-// handler that writes records calls [Send], which commits them together with the group's progress.
+// [RunOrderedBatch] and [RunBatch] pass many records to each call, and a [Mux] dispatches them by topic and
+// header. A handler that writes records calls [Send], which commits them with the group's progress.
 //
 // A record is called open from the time Run reads it until it is handled or becomes a dead letter.
 //
@@ -121,8 +121,8 @@
 // the same client wait. Each further crash then counts as an attempt of the record that was
 // running, which eventually becomes a dead letter.
 //
-// The other handlers wait up to 5 minutes for each such record. A partition has about 300 suspects, and
-// each further crash starts their isolation over.
+// The other handlers wait up to 5 minutes for each such record. A partition has about 300 suspects, or up to
+// 1,350 with ordered batches, and each further crash starts their isolation over.
 //
 // # Without a wait topic
 //
@@ -156,6 +156,7 @@ package handle
 //   - When a partition may start records and commit: lifecycle.go, commit_gate.go
 //   - Committing the output of Send: outbox.go, outbox_commit.go
 //   - One outcome for each record: dead_letter_intent.go
+//   - Ordered batches: dispatch_batch_pace.go, dispatch_batch_fill.go, batch_ordered_results.go
 //   - State per key: state_layout.go, outbox_state.go
 //   - Records that wait for a retry: wait_log_open.go, wait_log_standby.go, window/store.go, and package service/internal/backlog
 //   - Waiting instead of becoming a dead letter: hold.go, type_fingerprint.go

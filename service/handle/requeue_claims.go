@@ -61,6 +61,12 @@ func (k *keyClaims) acquireKey(s *partitionState, it *window.Item) bool {
 	return source == nil || !source.window.IsRunningKey(key.key)
 }
 
+// sharesClaim reports whether a record may join the call of an earlier one in its queue. Dead letters with one
+// key may be from different partitions.
+func (k *keyClaims) sharesClaim(it, earlier *window.Item) bool {
+	return k.sourceKeyOf(it) == k.sourceKeyOf(earlier)
+}
+
 // releaseKey follows each attempt. The caller must dispatch afterwards.
 func (k *keyClaims) releaseKey(it *window.Item) {
 	if len(k.holders) == 0 {

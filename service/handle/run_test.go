@@ -61,7 +61,7 @@ func TestRunReportsInvalidConfigAndClosedClient(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		for text, cfg := range map[string]handle.Config{
 			"handle: bad Config: Group is missing\nTopics are missing": {},
-			"handle: bad Config: Workers is -1; give 1 or more, or 0 for 16\nAttempts is -2; give 1 or more, 0 for 10, or -1 for no limit": {
+			"handle: bad Config: Workers is -1; give 1 or more, or 0 for the default\nAttempts is -2; give 1 or more, 0 for 10, or -1 for no limit": {
 				Group: "g", Topics: []string{"t"}, Workers: -1, Attempts: -2},
 			"handle: bad Config: Grace is 1m0s, and must be shorter than Consumer.RebalanceTimeout, which is 1m0s": {Group: "g", Topics: []string{"t"}, Grace: time.Minute},
 			"handle: bad Config: Consumer has Group or Topics; set them in Config itself":                          {Group: "g", Topics: []string{"t"}, Consumer: samsa.ConsumerConfig{Group: "g"}},

@@ -44,7 +44,8 @@ type TopicStats struct {
 	Postponed int64 // attempts that do not count, because of Later, shutdown or a lost partition
 	Dead      int64 // records that became dead letters
 
-	Took samsa.Durations // histogram of the durations of all handler calls
+	Took    samsa.Durations // histogram of the durations of all handler calls
+	Batches BatchSizes      // histogram of the records in the calls of a batch handler
 
 	Running int                 // handlers currently running
 	Open    int                 // records that were read but are neither handled nor dead letters
@@ -55,6 +56,15 @@ type TopicStats struct {
 
 	Scheduled int // records that were read but are not due yet; they do not count as Open
 }
+
+// BatchSizes counts calls by their number of records.
+type BatchSizes struct {
+	Buckets [9]int64 // the calls of each bucket; the last one has no bound
+	Sum     int64    // the records of all calls
+}
+
+// Bound returns the most records that a call in the given bucket has: 1, 4, 16 and so on.
+func (BatchSizes) Bound(bucket int) int { return 1 << (2 * bucket) }
 
 // Topics returns a snapshot of the statistics, sorted by group and topic. The counters remain
 // available after Run has returned. A running handler drops them an hour after their topic, or the
@@ -128,7 +138,7 @@ const (
 	numOutcomes
 )
 
-// topicCounters counts the attempts for one group and topic. Its add, addN and startTimer methods do
+// topicCounters counts the attempts for one group and topic. The methods that count do
 // nothing on a nil receiver.
 type topicCounters struct {
 	// Stats.mu guards these two. See Stats.prune.
@@ -138,6 +148,7 @@ type topicCounters struct {
 	mu              sync.Mutex // guards the fields below
 	countsByOutcome [numOutcomes]int64
 	durations       samsa.Durations
+	batches         BatchSizes
 }
 
 func (c *topicCounters) add(o attemptOutcome) { c.addN(o, 1) }
@@ -149,6 +160,20 @@ func (c *topicCounters) addN(o attemptOutcome, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.countsByOutcome[o] += int64(n)
+}
+
+func (c *topicCounters) addBatch(records int) {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	bucket := 0
+	for bucket < len(c.batches.Buckets)-1 && records > c.batches.Bound(bucket) {
+		bucket++
+	}
+	c.batches.Buckets[bucket]++
+	c.batches.Sum += int64(records)
 }
 
 // startTimer returns a function that records the time elapsed since this call.
@@ -176,6 +201,6 @@ func (c *topicCounters) snapshot(key statsKey) *TopicStats {
 	return &TopicStats{
 		Group: key.group, Topic: key.topic, Handled: c.countsByOutcome[outcomeHandled], Retried: c.countsByOutcome[outcomeRetried],
 		Postponed: c.countsByOutcome[outcomePostponed], Dead: c.countsByOutcome[outcomeDeadLettered], Took: c.durations,
-		Expired: c.countsByOutcome[outcomeExpired],
+		Expired: c.countsByOutcome[outcomeExpired], Batches: c.batches,
 	}
 }

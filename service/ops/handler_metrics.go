@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/service/handle"
@@ -41,4 +42,18 @@ func (w *promWriter) writeHandlerMetrics(topics []handle.TopicStats) {
 	w.writeMetric("samsa_handler_oldest_seconds", metricTypeGauge, "Age of the oldest open record.", oldest)
 	w.writeMetric("samsa_handler_paused_partitions", metricTypeGauge, "Partitions that are not read until fewer of their records are open.", paused)
 	w.writeMetric("samsa_handler_expired_records_total", metricTypeCounter, "Open records that were deleted from their topic before their next attempt.", expired)
+	w.writeBatchSizes(topics)
+}
+
+// writeBatchSizes writes nothing for the handlers of single records.
+func (w *promWriter) writeBatchSizes(topics []handle.TopicStats) {
+	const name = "samsa_handler_batch_records"
+	topics = slices.DeleteFunc(slices.Clone(topics), func(h handle.TopicStats) bool { return h.Batches.Sum == 0 })
+	if len(topics) > 0 {
+		w.writeHeader(name, "histogram", "Records in a call of a batch handler.")
+	}
+	for _, h := range topics {
+		b := h.Batches
+		w.writeBuckets(name, []string{"group", h.Group, "topic", h.Topic}, b.Buckets[:], float64(b.Sum), func(i int) float64 { return float64(b.Bound(i)) })
+	}
 }

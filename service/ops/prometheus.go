@@ -57,22 +57,27 @@ func (w *promWriter) writeHistogram(name, help string, d *samsa.Durations) {
 	w.writeHistograms(name, help, []histogramSample{{d, nil}})
 }
 
-// writeHistograms writes a histogram metric in seconds. Buckets are cumulative in this format.
+// writeHistograms writes a histogram metric in seconds.
 func (w *promWriter) writeHistograms(name, help string, all []histogramSample) {
 	w.writeHeader(name, "histogram", help)
 	for _, d := range all {
-		count := int64(0)
-		for i, events := range d.Buckets {
-			count += events
-			bound := math.Inf(1)
-			if i < len(d.Buckets)-1 {
-				bound = d.Bound(i).Seconds()
-			}
-			w.writeSample(name+"_bucket"+formatLabels(append(slices.Clip(d.labels), "le", formatNumber(bound))), float64(count))
-		}
-		w.writeSample(name+"_sum"+formatLabels(d.labels), d.Sum.Seconds())
-		w.writeSample(name+"_count"+formatLabels(d.labels), float64(count))
+		w.writeBuckets(name, d.labels, d.Buckets[:], d.Sum.Seconds(), func(i int) float64 { return d.Bound(i).Seconds() })
 	}
+}
+
+// writeBuckets writes the samples of one histogram, whose last bucket has no bound. Buckets are cumulative in this format.
+func (w *promWriter) writeBuckets(name string, labels []string, buckets []int64, sum float64, boundOf func(bucket int) float64) {
+	count := int64(0)
+	for i, events := range buckets {
+		count += events
+		bound := math.Inf(1)
+		if i < len(buckets)-1 {
+			bound = boundOf(i)
+		}
+		w.writeSample(name+"_bucket"+formatLabels(append(slices.Clip(labels), "le", formatNumber(bound))), float64(count))
+	}
+	w.writeSample(name+"_sum"+formatLabels(labels), sum)
+	w.writeSample(name+"_count"+formatLabels(labels), float64(count))
 }
 
 var (

@@ -20,12 +20,14 @@ import (
 // spans are:
 //
 //	send TOPIC             a call of Topic.Send or SendVia, or the scheduling of a timer
-//	process TOPIC          one attempt of a handler
+//	process TOPIC          one attempt of a handler; a batch starts a trace, with links to its records
 //	process PROCESS/TIMER  one attempt of a timer's function
 //	process JOB            one attempt of a cron job, which starts a trace
 //
 // A send in a handler or to an outbox ends when the record has joined the transaction, which may still fail. A timer that
 // is postponed stays in the trace that has first set it.
+//
+// The histogram samsa.handler.batch.records has the sizes of batches.
 //
 // After ten successive timers or jobs, the next one starts a new trace with a link to its sender, so
 // that one which recurs does not grow a trace forever. The entry "samsa" of the tracestate counts them.
@@ -54,6 +56,9 @@ func traceSend(ctx context.Context, rec samsa.Record, next func(context.Context,
 }
 
 func traceCall(ctx context.Context, call service.Call, next func(context.Context) error) error {
+	if call.Batch != nil {
+		return processBatch(ctx, call, next)
+	}
 	rec, attrs := call.Record, []attribute.KeyValue{attemptKey.Int(call.Attempt)}
 	switch {
 	case call.Timer != "":

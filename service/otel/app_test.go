@@ -128,3 +128,29 @@ func TestTracesStartAtRecordsAndCronRunsNotAtRun(t *testing.T) {
 		require.Equal(t, traceID, spansNamed("process canceled")[1].SpanContext().TraceID().String())
 	})
 }
+
+func TestBatchStartsATraceWithLinksToItsRecords(t *testing.T) {
+	spanRecorder.Reset()
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Setup(t)
+		app := openInstrumented(t, c)
+		service.HandleBatch(app, "archive", requested, func(context.Context, []string) error { return nil })
+		for _, ride := range []string{"a", "b"} {
+			require.NoError(t, requested.Send(t.Context(), app, ride))
+		}
+		c.Go(t, app.Run)
+		c.WaitIdle(t)
+	})
+	calls := spansNamed("process requested")
+	require.Len(t, calls, 1)
+	require.False(t, calls[0].Parent().IsValid())
+	var want, linked []string
+	for _, span := range spansNamed("send requested") {
+		want = append(want, span.SpanContext().SpanID().String())
+	}
+	for _, link := range calls[0].Links() {
+		linked = append(linked, link.SpanContext.SpanID().String())
+	}
+	require.Len(t, linked, 2)
+	require.ElementsMatch(t, want, linked)
+}

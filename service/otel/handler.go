@@ -44,8 +44,8 @@ func Handler(fn handle.Func) handle.Func {
 }
 
 // process calls fn in a span that continues the trace of rec. shared are the attributes of both the span and the duration.
-func process(ctx context.Context, rec samsa.Record, isTimer bool, shared, attrs []attribute.KeyValue, fn func(context.Context) error) (err error) {
-	opts := []trace.SpanStartOption{trace.WithAttributes(shared...), trace.WithAttributes(attrs...)}
+func process(ctx context.Context, rec samsa.Record, isTimer bool, shared, attrs []attribute.KeyValue, fn func(context.Context) error) error {
+	opts := []trace.SpanStartOption{trace.WithAttributes(attrs...)}
 	ctx = Extract(ctx, rec)
 	if sender := trace.LinkFromContext(ctx); sender.SpanContext.IsValid() {
 		opts = append(opts, trace.WithLinks(sender))
@@ -53,7 +53,12 @@ func process(ctx context.Context, rec samsa.Record, isTimer bool, shared, attrs 
 	if isTimer || jobID(rec) != "" {
 		ctx = extendChain(ctx)
 	}
-	ctx, span := startSpan(ctx, trace.SpanKindConsumer, "process", rec, opts...)
+	return processInSpan(ctx, rec, shared, fn, opts...)
+}
+
+// processInSpan calls fn in a span, and records its duration.
+func processInSpan(ctx context.Context, rec samsa.Record, shared []attribute.KeyValue, fn func(context.Context) error, opts ...trace.SpanStartOption) (err error) {
+	ctx, span := startSpan(ctx, trace.SpanKindConsumer, "process", rec, append(opts, trace.WithAttributes(shared...))...)
 	defer span.End() // also records a panic as a span event
 	begin := time.Now()
 	err = panicError{}

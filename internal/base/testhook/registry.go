@@ -147,5 +147,6 @@ type WaitingRecord struct {
 	Due    time.Time
 	Retry  bool // an attempt has failed or was postponed; otherwise the sender scheduled the record
 
-	LastError string // of the partition's latest failed attempt, which may have been for another record
+	AwaitsBatch bool   // it waits for the next call of a batch handler, which counts as a retry
+	LastError   string // of the partition's latest failed attempt, which may have been for another record
 }

@@ -45,6 +45,10 @@ var handlers = []program{
 		conditions: []condition{fewJobs, onePartition},
 	},
 	{
+		main: insertInOrderedBatches, since: unreleased, inputs: orders, checks: checks(eachOnce, inOrder, committed),
+		conditions: []condition{trickle, backlog, manyJobs},
+	},
+	{
 		main: insertInBatches, inputs: orders, checks: checks(eachOnce, committed),
 		conditions: []condition{trickle.withOutage(10 * time.Second), backlog, manyJobs, documents},
 	},
@@ -187,6 +191,33 @@ func insertInBatches(r *run) error {
 			r.finish(rec)
 		}
 		return nil
+	})
+}
+
+// The database is down for the first three seconds, and its first response afterwards is lost.
+func insertInOrderedBatches(r *run) error {
+	type position struct {
+		partition samsa.PartitionID
+		offset    samsa.Offset
+	}
+	rows := make(map[position]bool) // the primary key
+	return r.serve(r.untilDone, func(app *service.App) {
+		service.HandleBatch(app, group, orderTopic, func(ctx context.Context, _ []string) error {
+			if time.Sleep(100 * time.Millisecond); time.Since(r.began) < 3*time.Second {
+				return handle.Later(time.Second, errors.New("connection refused"))
+			}
+			isFirst := len(rows) == 0
+			for _, rec := range handle.CurrentBatch(ctx) {
+				if key := (position{rec.Partition, rec.Offset}); !rows[key] {
+					rows[key] = true
+					r.finish(rec)
+				}
+			}
+			if isFirst {
+				return handle.Later(0, errors.New("connection reset"))
+			}
+			return nil
+		}, service.Batch(1000, time.Second))
 	})
 }
 

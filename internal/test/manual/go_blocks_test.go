@@ -39,6 +39,7 @@ var importPaths = map[string]string{
 	"aes":           "crypto/aes",
 	"cipher":        "crypto/cipher",
 	"atomic":        "sync/atomic",
+	"net":           "net",
 	"proto":         "google.golang.org/protobuf/proto",
 	"synctest":      "testing/synctest",
 	"transporttest": "github.com/samsalog/samsa/transport/transporttest",
@@ -63,6 +64,7 @@ var (
 func pay(context.Context, samsa.Record) error
 func book(context.Context, *sql.Tx, samsa.Record) error
 func thank(ctx context.Context, customer string) error
+func insertAll(ctx context.Context, records []samsa.Record, batch []Order) error
 func isOperator(*http.Request) bool
 type Order struct{ Customer, Item string }
 type Invoice struct{ Item string }

@@ -9,13 +9,14 @@
 // # Rules
 //
 //   - Each key has a queue, and only the record at its head may run or wait for a retry. Records
-//     without a key are not queued.
+//     without a key are not queued. In an ordered batch, the next records run together with the head.
 //   - The committed offset is that of the oldest unfinished record. The commit metadata lists the
 //     open records with their attempt counts and remaining delays, so the next owner skips the
 //     finished records and resumes the retries.
-//   - A partition has at most [Limit] unfinished records, or 500 if enough workers run them,
-//     because their state must fit in the commit metadata. Records that wait long move to the
-//     partition's wait log, if it has one, and no longer count; see store.go and package backlog.
+//   - A partition has at most [Limit] unfinished records, or 500 if enough workers run them, or
+//     1,350 for ordered batches, because their state must fit in the commit metadata. Records that
+//     wait long move to the partition's wait log, if it has one, and no longer count; see store.go
+//     and package backlog.
 //   - If an attempt crashes the process, the partition gets a new owner. The commit metadata counts
 //     the owners that ended without a clean handover. After three of them, the records that may
 //     have caused the crashes run one at a time, and each attempt is committed before it starts.

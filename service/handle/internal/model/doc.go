@@ -11,6 +11,9 @@
 //	order    the output for a key has the order of its records, except for scheduled ones
 //	exact    with state, each record changes its key's value once, and its output agrees with that value
 //	read     a reader of one key gets its latest committed value
+//	early    no ordered batch has a record before each earlier one of its key has been passed
+//	overtake each record of an ordered batch succeeds after the earlier ones of its key
+//	innocent only a record that fails by itself becomes a dead letter
 //	stalled  after the faults, the group handles all records
 //
 // The seed fixes the records and the faults, but not the order of goroutines. Some races are too rare for

@@ -19,7 +19,10 @@ func replaceInState(file, old, replacement string) []overlay.Edit {
 	return overlay.Replace("service/internal/keystate/"+file, old, replacement)
 }
 
-const searchState = "-test.run=^TestStateModel$"
+const (
+	searchState   = "-test.run=^TestStateModel$"
+	searchOrdered = "-test.run=^TestOrderedBatchModel$"
+)
 
 // mistakes holds bugs in package handle, and in the code that it relies on.
 var mistakes = []overlay.Bug{
@@ -30,7 +33,20 @@ var mistakes = []overlay.Bug{
 	{Name: "a tombstone follows the output of its job", Rules: "once",
 		Edits: replace("outbox_transaction.go", "tombstones := s.window.TakeTombstones()", "tombstones := t.tombstones[:0]")},
 	{Name: "a failed batch keeps its output", Rules: "failed",
-		Edits: replace("batch.go", "len(succeeded) == len(batch) &&", "len(succeeded) > 0 &&")},
+		Edits: replace("batch_call.go", "if slices.ContainsFunc(c.passed, func(e *batchEntry) bool { return e.res.failed }) {",
+			"if !slices.ContainsFunc(c.passed, func(e *batchEntry) bool { return !e.res.failed }) {")},
+	{Name: "ordered: a result counts behind a failed record", Rules: "overtake", Flags: searchOrdered,
+		Edits: replace("batch_ordered_results.go", "staysOpen := res.failed && !res.letterWritten && !e.isCanceled()",
+			"staysOpen := res.failed && !res.letterWritten && !e.isCanceled()\nfor staysOpen && len(key) > i+1 && key[len(key)-1].res.isPlainSuccess() {\n"+
+				"last := key[len(key)-1]\nlast.partition.window.Cancel(now, last.item.Record.Offset, nil)\nw.putBack(key[len(key)-1:], 1)\nkey = key[:len(key)-1]\n}")},
+	{Name: "ordered: an error of the whole call counts for each record", Rules: "innocent", Flags: searchOrdered,
+		Edits: replace("batch_ordered_results.go", " || e.res.failsWholeCall() {", " {")},
+	{Name: "ordered: a failed call is not split", Rules: "overtake stalled", Flags: searchOrdered,
+		Edits: replace("batch_ordered_results.go", "(callSize+1)/2", "callSize")},
+	{Name: "ordered: a key continues behind a record that is not decoded", Rules: "early", Flags: searchOrdered,
+		Edits: replace("batch_call.go", "keyHasStopped = !e.passed && !e.res.isPlainSuccess()", "")},
+	{Name: "ordered: a success counts without its output", Rules: "once", Flags: searchOrdered,
+		Edits: replace("batch_ordered_results.go", "e.res = resultNotStarted\n", "continue\n")},
 	{Name: "a dropped partition accepts output", Rules: "once stalled",
 		Edits: replace("outbox.go", "return a.partition.isGone()", "return false")},
 	{Name: "an unknown outcome is not resolved", Rules: "once",

@@ -60,6 +60,7 @@ type model struct {
 	mu     sync.Mutex // guards the fields below
 	inputs []input
 	calls  []call
+	sink   *orderedSink // nil unless the members run ordered batches
 }
 
 func TestModel(t *testing.T) {
@@ -104,6 +105,9 @@ func (m *model) addInputs() {
 	m.mu.Lock()
 	for range inputsPerRound {
 		in := input{key: []byte{byte(m.rand.IntN(keys))}, outputs: m.rand.IntN(3)}
+		if m.sink != nil && m.seed%2 == 1 { // a call with output succeeds only as a whole
+			in.outputs = 0
+		}
 		rec := samsa.Record{Topic: "in", Key: in.key, Value: strconv.AppendInt(nil, int64(len(m.inputs)), 10)}
 		switch n := m.rand.IntN(100); {
 		case n < 10:
@@ -167,6 +171,9 @@ func (m *model) startMember() *member {
 	return m.start(m.flakyNetwork(), func(ctx context.Context, client *samsa.Client, cfg handle.Config) error {
 		if m.hasState {
 			return handle.RunState(ctx, client, cfg, samsa.JSON[int]("in"), histories, m.handleWithState)
+		}
+		if m.sink != nil {
+			return m.runOrderedBatches(ctx, client, cfg)
 		}
 		if batches {
 			return handle.RunBatch(ctx, client, cfg, func(ctx context.Context, recs []samsa.Record) error { return m.handle(ctx, recs) })
@@ -292,6 +299,9 @@ func (m *model) check() {
 	letters := m.letterValues()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.sink != nil {
+		m.checkOrderedBatches(letters)
+	}
 	byCall, byInput, last := make(map[int]int), make(map[int]int), make(map[string][2]int)
 	var disordered []string
 	for _, rec := range output {
