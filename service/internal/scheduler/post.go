@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,9 +78,11 @@ func (s *Service) awaitOwnPosts() {
 	}
 }
 
+var errNoScheduler = errors.New("make sure that an App runs that sends or handles them")
+
 // AwaitPosted waits up to 2 s until a topic's table has all jobs whose Send has returned. It writes nothing.
 func AwaitPosted(ctx context.Context, client *samsa.Client, topic string) error {
-	ctx, cancel := context.WithTimeout(ctx, postedTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, postedTimeout, errNoScheduler)
 	defer cancel()
 	s, end, err := namesOf(topic).findPosted(ctx, unexported.Router(client), "")
 	if err != nil {
@@ -88,7 +91,7 @@ func AwaitPosted(ctx context.Context, client *samsa.Client, topic string) error 
 	for next, applied := s.end, end == 0; !applied; {
 		for rec, err := range s.table.Fetch(ctx, &next, logread.ScanBytes) {
 			if err != nil {
-				return fmt.Errorf("no App has scheduled the newest jobs of topic %q yet: %w", topic, err)
+				return fmt.Errorf("no App has scheduled the newest jobs of topic %q yet: %w", topic, cmp.Or(context.Cause(ctx), err))
 			}
 			if string(rec.Key) == jobtable.CheckpointKey {
 				c, err := jobtable.DecodeCheckpoint(rec.Value)
