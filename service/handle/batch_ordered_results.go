@@ -72,8 +72,10 @@ func (w *workers) paceBatches(passed []*batchEntry) {
 		first.partition.failures.lastError = res.errText
 		first.partition.failures.open.update(first.item, &res)
 		w.streaks.recordFailure(first.item.Route, now)
-		res.retryDelay = w.dispatcher.remainingBatchPause(now)
-		w.logFailure(first.item, res)
+		if suppressed, ok := w.batchFailureLog.allow(failureLogInterval); ok {
+			w.cfg.Logger.Warn("batch failed; its records will be passed again", "group", w.cfg.Group, "topic", first.item.Record.Topic,
+				"records", len(passed), "next_call_in", w.dispatcher.remainingBatchPause(now), "error", res.errText, "suppressed", suppressed)
+		}
 	}
 }
 
@@ -117,19 +119,20 @@ func (w *workers) finishKey(key []batchEntry, callSize int) {
 func (w *workers) putBack(key []batchEntry, callSize int) {
 	now := time.Now()
 	for _, e := range slices.Backward(key) {
-		s, counted := e.partition, outcomePostponed
+		s := e.partition
 		if e.res.splitsBatch() {
 			e.item.BatchLimit = max((callSize+1)/2, 1)
 		}
 		if e.res.failsWholeCall() && !e.res.postponed {
-			counted = outcomeRetried
+			s.counters.add(outcomeRetried)
+		} else if e.passed {
+			s.counters.add(outcomePostponed)
 		}
 		if e.isCanceled() {
 			s.failures.forget(e.item)
 			w.memory.add(s, -e.item.Bytes)
 		}
 		s.window.PutBack(now, e.item)
-		s.counters.add(counted)
 		w.dispatcher.endAttempt(s, e.item, now)
 	}
 }

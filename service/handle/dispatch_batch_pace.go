@@ -8,17 +8,21 @@ import (
 )
 
 const (
-	refillWait    = 100 * time.Millisecond // for records that are known to be on their way
-	splitPause    = 50 * time.Millisecond  // between the failed calls that look for a bad record
-	maxBatchPause = 10 * time.Second       // between the failed calls of an outage
+	refillWait = 100 * time.Millisecond // for records that are known to be on their way
+
+	// The pause after a failed call doubles with each failure in a row. The search for a bad record has few of those,
+	// and an outage many.
+	minBatchPause = 250 * time.Microsecond
+	maxBatchPause = 10 * time.Second
 )
 
 // A batchPace decides when the next ordered batch starts. Its records wait in their windows, not in a worker.
 type batchPace struct {
-	timer       *time.Timer
-	dueAt       time.Time // of the latest decision
-	pausedUntil time.Time // after a call without a success
-	failedCalls int       // of first attempts, since the last success
+	timer        *time.Timer
+	dueAt        time.Time     // of the latest decision
+	pausedUntil  time.Time     // after a call without a success
+	failedCalls  int           // of first attempts, since the last success
+	failurePause time.Duration // after the latest of those
 }
 
 // isBatchDue reports whether a call may start. If that is only a matter of time, it arranges for a dispatch.
@@ -89,17 +93,14 @@ func (d *dispatcher) recordBatchSuccess() {
 			s.window.ForgetBatchLimits()
 		}
 	}
-	d.pace.failedCalls = 0
+	d.pace.failedCalls, d.pace.failurePause = 0, 0
 }
 
 // recordBatchFailure follows a call of first attempts that has failed with a plain error.
 func (d *dispatcher) recordBatchFailure(now time.Time) {
 	d.pace.failedCalls++
-	pause := splitPause
-	if excess := d.pace.failedCalls - d.searchDepth(); excess > 0 {
-		pause = min(defaultBackoff(excess), maxBatchPause)
-	}
-	d.pauseBatches(now.Add(pause))
+	d.pace.failurePause = min(max(2*d.pace.failurePause, minBatchPause), maxBatchPause)
+	d.pauseBatches(now.Add(d.pace.failurePause))
 }
 
 func (d *dispatcher) pauseBatches(until time.Time) {

@@ -17,12 +17,12 @@ const (
 
 // These mistakes only cost time or calls. The model of handlers has those that give a wrong result.
 var mistakes = overlay.Suite{Bugs: []overlay.Bug{
-	{Name: "the splits of an outage remain", Test: "LargeAgain",
+	{Name: "the splits of an outage remain", Test: "LeavesNoSplits",
 		Edits: overlay.Replace(pace, "s.window.ForgetBatchLimits()", "_ = s")},
-	{Name: "the search for a bad record counts as an outage", Test: "PauseBetween",
-		Edits: overlay.Replace(pace, "uint(d.cfg.BatchSize)) + 1", "uint(d.cfg.BatchSize))")},
-	{Name: "an outage gets no pause", Test: "PauseBetween",
-		Edits: overlay.Replace(pace, "excess > 0", "false")},
+	{Name: "the search for bad records counts as an outage", Test: "NoOutage",
+		Edits: overlay.Replace(pace, "d.pace.failedCalls, d.pace.failurePause = 0, 0", "d.pace.failedCalls = 0")},
+	{Name: "an outage gets no pause", Test: "SlowsTheCalls",
+		Edits: overlay.Replace(pace, "2*d.pace.failurePause", "0")},
 	{Name: "Later splits a batch", Test: "LaterForTheWholeCall",
 		Edits: overlay.Replace(results, "(!res.postponed || res.refusedByLimit)", "true")},
 	{Name: "Later pauses nothing", Test: "LaterForTheWholeCall",
@@ -35,8 +35,6 @@ var mistakes = overlay.Suite{Bugs: []overlay.Bug{
 		Edits: overlay.Replace(fill, "s.window.DeferNext()\n\t\t\t\tskipped[s] = true\n\t\t\t\tcontinue", "break")},
 	{Name: "a slow sink gets only the overdue records", Test: "SlowSink",
 		Edits: overlay.Replace(pace, "times.Later(due, refilledAt)", "due")},
-	{Name: "crash suspects do not cover a batch", Test: "CrashesTheProcess",
-		Edits: overlay.Replace("service/handle/window/batch.go", "max(Limit, w.batchRecords+Limit/2)", "Limit")},
 }}
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakes.CheckEdits(t) }

@@ -19,17 +19,32 @@ import (
 // pauseAfter returns the time between the end of call i and the start of the next.
 func (s *sink) pauseAfter(i int) time.Duration { return s.starts[i+1].Sub(s.starts[i]) - insertTime }
 
-func TestPauseBetweenFailedCallsGrowsOnlyInAnOutage(t *testing.T) {
+func TestOutageSlowsTheCallsDownAndLeavesNoSplits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, s := setup(t, 1, backlog(1000, 0)...), &sink{refuse: downFor(time.Hour, errRefused)}
-		s.start(t, c, usual, func(c *handle.Config) { c.Backoff = func(int) time.Duration { return time.Hour } })
-		time.Sleep(time.Minute)
-		got := s.snapshot()
-		for i := range 11 {
-			require.Equal(t, 50*time.Millisecond, got.pauseAfter(i), "a bad record may have caused failure %d", i+1)
+		c, s := setup(t, 1, backlog(1000, 0)...), &sink{refuse: downFor(time.Minute, errRefused)}
+		s.start(t, c, usual, func(c *handle.Config) { c.Backoff = func(int) time.Duration { return 2 * time.Minute } })
+		got := s.expect(t, 1000, 5*time.Minute)
+		for i := range 18 {
+			require.Equal(t, min(250*time.Microsecond<<i, 10*time.Second), got.pauseAfter(i))
 		}
-		require.Equal(t, 200*time.Millisecond, got.pauseAfter(11))
-		require.Equal(t, 10*time.Second, got.pauseAfter(got.calls-2))
+		require.Greater(t, got.sizes[1], 900)
+	})
+}
+
+func TestManyBadRecordsAreNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var bad []int
+		for n := 0; n < 2000; n += 50 {
+			bad = append(bad, n)
+		}
+		c, s := setup(t, 1, backlog(2000, 0)...), &sink{refuse: refusing(errRefused, bad...)}
+		s.start(t, c, usual, func(c *handle.Config) { c.Attempts = 1 })
+		got := s.expect(t, 2000-len(bad), time.Minute)
+		var paused time.Duration
+		for i := range got.calls - 1 {
+			paused += got.pauseAfter(i)
+		}
+		require.Less(t, paused, time.Duration(got.calls)*insertTime/10)
 	})
 }
 
@@ -98,8 +113,15 @@ func TestFailedDecoderStopsOnlyItsKey(t *testing.T) {
 				}
 				return l, err
 			}
-			start(t, c, func(app *service.App) { service.HandleBatch(app, "logs", topic, s.insert, usual) })
+			var stats *handle.Stats
+			start(t, c, func(app *service.App) {
+				stats = app.HandlerStats()
+				service.HandleBatch(app, "logs", topic, s.insert, usual)
+			})
 			s.expect(t, 75, 20*time.Second)
+			if name != "Goexit" { // which ends the attempts of the records before it
+				require.Less(t, stats.Topics()[0].Postponed, int64(5), "the records behind it have made no attempt")
+			}
 			s.expect(t, 100, 5*time.Minute)
 			require.Empty(t, deadLetters(t, c), name)
 		})

@@ -73,3 +73,13 @@ func TestListedBytesFollowRecordsThatFinishInAnyOrder(t *testing.T) {
 	}
 	require.Zero(t, w.listedBytes)
 }
+
+func TestCrashSuspectsCoverABatchAndOnePoll(t *testing.T) {
+	crashed := handlercommit.State{UncleanTakeovers: crashesBeforeIsolation}
+	for offset, want := range map[samsa.Offset]bool{1000 + Limit/2 - 1: true, 1000 + Limit/2: false} {
+		w := New(samsa.Position{Metadata: crashed.Encode(0)}, 3)
+		w.UseOrderedBatches(1000)
+		w.Take(now, offset, 0, new(Item))
+		require.Equal(t, want, w.Start(now).Alone, offset)
+	}
+}
