@@ -12,6 +12,10 @@ import (
 // calls, all of them then move with one commit and one heartbeat.
 const releaseDelay = 100 * time.Millisecond
 
+// releaseSpacing times the member's partitions is the least time between two releases. Each costs a heartbeat that
+// lists all partitions, so their number must not grow with those.
+const releaseSpacing = time.Millisecond
+
 // A revocation waits for the running calls of the partitions that one assignment has taken away. The monitor
 // guards it.
 type revocation struct {
@@ -86,6 +90,7 @@ func (r *revocation) run(incremental bool) {
 
 // releaseEachWhenIdle returns when no call is left, or at the deadline. A stop replaces that with its own.
 func (r *revocation) releaseEachWhenIdle(deadline time.Time) {
+	spacing := time.Duration(len(r.partitions)) * releaseSpacing
 	r.mu.await(min(releaseDelay, r.cfg.Grace), r.isDrained)
 	for !r.isDrained() {
 		timeout := time.Until(deadline)
@@ -96,7 +101,8 @@ func (r *revocation) releaseEachWhenIdle(deadline time.Time) {
 			return
 		}
 		r.releaseExcept(r.busyHomes())
-		r.mu.await(timeout, func() bool { return r.isDrained() || r.hasIdlePartition() })
+		r.mu.await(min(spacing, timeout), r.isDrained)
+		r.mu.await(timeout-spacing, func() bool { return r.isDrained() || r.hasIdlePartition() })
 	}
 }
 

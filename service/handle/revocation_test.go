@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -13,6 +14,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/jobs"
 )
@@ -185,4 +187,42 @@ func TestForwardedLongJobKeepsItsHome(t *testing.T) {
 			require.EqualValues(f, 1, calls.Load(), "returned: %v", returned)
 		})
 	}
+}
+
+func TestHandoversOfAMemberWithManyPartitionsAreSpacedOut(t *testing.T) {
+	const partitions, spacing = 100, 100 * time.Millisecond
+	jobTimes := []time.Duration{10 * time.Second, 10*time.Second + spacing/2, 10*time.Second + 3*spacing, 20 * time.Second}
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Setup(t)
+		require.NoError(t, c.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders", Partitions: partitions}))
+		p, err := c.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+		require.NoError(t, err)
+		for n := range 2 * len(jobTimes) {
+			p.SendAsync(t.Context(), samsa.Record{Topic: "orders", Partition: samsa.PartitionID(n / 2), Key: []byte("k"), Value: []byte{}}, nil)
+		}
+		require.NoError(t, p.Close())
+		began, nextStarts := time.Now(), make([]time.Duration, len(jobTimes))
+		run := func(ctx context.Context) error {
+			cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, StopGrace: time.Minute}
+			return handle.Run(ctx, c.Client(), cfg, func(_ context.Context, rec samsa.Record) error {
+				if rec.Offset == 0 {
+					time.Sleep(jobTimes[rec.Partition] - time.Since(began))
+				} else {
+					nextStarts[rec.Partition] = time.Since(began)
+				}
+				return nil
+			})
+		}
+		stop := c.Go(t, run)
+		time.Sleep(time.Second)
+		var stopping sync.WaitGroup
+		stopping.Go(stop)
+		time.Sleep(time.Second)
+		c.Go(t, run)
+		stopping.Wait()
+		c.WaitIdle(t)
+		for n, want := range []time.Duration{jobTimes[0], jobTimes[0] + spacing, jobTimes[2]} {
+			require.InDelta(t, want, nextStarts[n], float64(spacing/4), "partition %d", n)
+		}
+	})
 }
