@@ -61,6 +61,19 @@ func TestCacheYieldsAtMostHalfOfItsBudgetToBuffers(t *testing.T) {
 	}
 }
 
+func TestCacheChunksStaySmallBetweenUncachedWrites(t *testing.T) {
+	const rounds = 10
+	m := NewMemory(16 << 20)
+	l := openWithCache(t, NewMemFS(), "log", m)
+	for range rounds {
+		for _, size := range []int{100, maxCacheCopyBytes} {
+			_, err := l.Append(0, batchOfSize(size))
+			require.NoError(t, err)
+		}
+	}
+	require.Equal(t, rounds*minCacheChunkSize, m.usedBytes)
+}
+
 func TestSharedCacheEvictsOldestChunks(t *testing.T) {
 	fsys, m := NewMemFS(), NewMemory(64<<10)
 	var logs []*Log
