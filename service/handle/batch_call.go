@@ -46,7 +46,7 @@ func (w *workers) runBatch(batch []attempt) (next attempt) {
 		c.entries[i] = batchEntry{attempt: a, res: resultNotStarted}
 	}
 	finish := w.finishBatch
-	if w.cfg.ordersBatches {
+	if w.ordersBatches {
 		finish, c.decoder = w.finishOrderedBatch, w.handlers.newDecoder(len(batch))
 	}
 	generation, ok := w.admit(batch...)
@@ -103,7 +103,7 @@ func (w *workers) callBatchHandler(c *batchCall) {
 	limited, cancelTimeout := w.withTimeout(ctx)
 	defer cancelTimeout()
 	first, current := c.passed[0], &c.passed[0].item.Record
-	if w.cfg.ordersBatches {
+	if w.ordersBatches {
 		current = firstWithSharedHeaders(c.records)
 	}
 	parent := context.WithValue(scheduler.WithBatch(limited, c.records), batchCallKey{}, c)

@@ -85,8 +85,8 @@ func (b *memoryBudget) partitionShare() int {
 func (b *memoryBudget) isExceeded() bool { return b.exceeded }
 
 // bytesPerRecord is what an open record costs beyond its data. Only the windows of ordered batches are so large that it matters.
-func (c *Config) bytesPerRecord() int {
-	if c.ordersBatches {
+func (m *member) bytesPerRecord() int {
+	if m.ordersBatches {
 		return itemOverheadBytes
 	}
 	return 0

@@ -10,7 +10,7 @@ import (
 // An orderedBatch is a call that is being filled. Retries share calls only with other retries, so that a record
 // which is known to be bad spoils no fresh batch.
 type orderedBatch struct {
-	cfg        *Config
+	member     *member
 	attempts   []attempt
 	limit      int // the lowest of its records' limits
 	bytes      int
@@ -23,18 +23,18 @@ func (b *orderedBatch) limitOf(it *window.Item) int {
 func (b *orderedBatch) isOfKind(attempt int) bool { return b.hasRetries == (attempt > 1) }
 
 func (b *orderedBatch) hasSpaceFor(it *window.Item) bool {
-	return len(b.attempts) < b.limitOf(it) && b.bytes+it.Bytes-b.cfg.bytesPerRecord() <= b.cfg.BatchBytes
+	return len(b.attempts) < b.limitOf(it) && b.bytes+it.Bytes-b.member.bytesPerRecord() <= b.member.cfg.BatchBytes
 }
 
 func (b *orderedBatch) add(a attempt) {
 	b.attempts = append(b.attempts, a)
-	b.bytes += a.item.Bytes - b.cfg.bytesPerRecord()
+	b.bytes += a.item.Bytes - b.member.bytesPerRecord()
 	b.limit = b.limitOf(a.item)
 }
 
 // fillOrderedBatch starts the attempts that can share a call with first.
 func (d *dispatcher) fillOrderedBatch(first attempt, now time.Time) []attempt {
-	b := &orderedBatch{cfg: &d.cfg, limit: d.cfg.BatchSize, hasRetries: first.item.Attempt > 1}
+	b := &orderedBatch{member: d.member, limit: d.cfg.BatchSize, hasRetries: first.item.Attempt > 1}
 	d.addKey(b, first, now)
 	skipped := make(map[*partitionState]bool) // they have records of the other kind, which must not end the batch
 	for len(b.attempts) < b.limit && d.runQueue.Len() > 0 {

@@ -27,7 +27,7 @@ type batchPace struct {
 
 // isBatchDue reports whether a call may start. If that is only a matter of time, it arranges for a dispatch.
 func (d *dispatcher) isBatchDue(now time.Time) bool {
-	if !d.cfg.ordersBatches {
+	if !d.ordersBatches {
 		return true
 	}
 	p := &d.pace
@@ -61,7 +61,7 @@ func (d *dispatcher) nextBatchAt(now time.Time) (due time.Time) {
 		supply := s.window.Supply(now, d.cfg.BatchSize-records)
 		d.scheduleWakeup(s, now) // Supply has taken the retries that were due
 		records += supply.Records
-		bytes += supply.Bytes - supply.Records*d.cfg.bytesPerRecord()
+		bytes += supply.Bytes - supply.Records*d.bytesPerRecord()
 		if !s.dispatch.paused {
 			refilledAt = times.Later(refilledAt, s.dispatch.resumedAt.Add(shortWait))
 		}

@@ -13,17 +13,18 @@ import (
 // A member holds the configuration, connections and contexts of one group membership. It is immutable
 // once the consumer exists, and gives no access to the parts of the runner.
 type member struct {
-	cfg        Config
-	client     *samsa.Client
-	consumer   *samsa.Consumer
-	layout     *stateLayout // nil unless the handler has state
-	tickers    *tickers
-	joinedAt   time.Time
-	readCtx    context.Context         // canceled with the context of Run, or by abort
-	abort      context.CancelCauseFunc // stops the runner with an error
-	handlerCtx context.Context         // parent of all handler contexts
-	handover   *handover.Guard         // only for onAssigned
-	reporter   *scheduler.Reporter     // nil unless the group ends the claims of its jobs
+	cfg           Config
+	client        *samsa.Client
+	consumer      *samsa.Consumer
+	layout        *stateLayout // nil unless the handler has state
+	ordersBatches bool         // the handler is that of RunOrderedBatch
+	tickers       *tickers
+	joinedAt      time.Time
+	readCtx       context.Context         // canceled with the context of Run, or by abort
+	abort         context.CancelCauseFunc // stops the runner with an error
+	handlerCtx    context.Context         // parent of all handler contexts
+	handover      *handover.Guard         // only for onAssigned
+	reporter      *scheduler.Reporter     // nil unless the group ends the claims of its jobs
 
 	// These are safe for concurrent use.
 	descriptor       descriptorKeeper

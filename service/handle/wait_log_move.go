@@ -155,7 +155,7 @@ func (m *waitLogMover) load(s *partitionState, plan []*backlog.Job) {
 			p.Record.Topic, p.Record.Partition = s.tp.Topic, s.tp.Partition
 			unexported.SetRecordTopicID(&p.Record, p.TopicID)
 		}
-		read[i] = window.LoadedJob{ID: p.ID, Item: &window.Item{Record: p.Record, Returns: p.Returns, Bytes: recordSize(&p.Record) + m.cfg.bytesPerRecord()}}
+		read[i] = window.LoadedJob{ID: p.ID, Item: &window.Item{Record: p.Record, Returns: p.Returns, Bytes: recordSize(&p.Record) + m.bytesPerRecord()}}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
