@@ -178,6 +178,7 @@ func runWorker(ctx context.Context, driver, addr, source string) error {
 		_, _ = os.Stdin.Read(make([]byte, 1))
 		os.Exit(1)
 	}()
+	sqltest.RegisterConnect2()
 	db, err := sql.Open(driver, source)
 	if err != nil {
 		return err

@@ -82,7 +82,8 @@ type connect2Connector struct{ driver.Connector }
 
 func (connect2Connector) Driver() driver.Driver { return connect2Driver{} }
 
-var registerConnect2 = sync.OnceFunc(func() { sql.Register(PgxConnect2, connect2Driver{}) })
+// RegisterConnect2 makes [PgxConnect2] available in a process that has not started the server itself.
+var RegisterConnect2 = sync.OnceFunc(func() { sql.Register(PgxConnect2, connect2Driver{}) })
 
 func postgresWithConnect2(t testing.TB) Database {
 	t.Helper()
@@ -99,7 +100,7 @@ func postgresWithPQ(t testing.TB) Database {
 // initPostgres returns a directory whose subdirectory "data" has a new database.
 func initPostgres(t testing.TB) (dir string) {
 	t.Helper()
-	registerConnect2()
+	RegisterConnect2()
 	if findProgram("initdb") == "" {
 		if os.Getenv("CI") != "" {
 			t.Fatal("PostgreSQL is not installed")
