@@ -29,7 +29,7 @@ var reverts = []overlay.Bug{
 	{Name: "DeleteBefore postpones compaction", Rules: "expiry", Test: "OverwrittenValue",
 		Edits: overlay.Replace("replica/internal/local/compact.go", "max(dirty, c.oldestStoredOffset())", "c.Log.Start()")},
 	{Name: "cache chunks double at each roll, and are never released", Rules: "resources", Seed: 2, Edits: slices.Concat(
-		overlay.Replace("log/cache.go", "if pos == 0 {", "if false {"),
+		overlay.Replace("log/cache.go", "if pos == 0 || ", "if "),
 		overlay.Replace("replica/node/scrub_logs.go", "j.tailCache.Clear()", ""))},
 	{Name: "Shutdown drops accepted records", Rules: "durability backup", Edits: slices.Concat(
 		overlay.Replace("broker.go", "b.replicaNode.AwaitDisk(ctx, b.client.closeProducers(ctx), hungDiskCloseTimeout)", ""),
