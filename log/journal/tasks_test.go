@@ -117,6 +117,38 @@ func TestTruncationWaitsForRoundThatOutlastsSync(t *testing.T) {
 	})
 }
 
+func TestRoundThatASyncHasOvertakenLeavesTheFlushedOffset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, 2, 0, journal.Config{})
+		b.config.Flushes = log.NewFlushLimit(1)
+		require.NoError(t, errors.Join(b.open(0), b.open(1)))
+		b.writeRounds(7)
+		require.NoError(t, b.checkpoint())
+		require.NoError(t, b.write(0, 0))
+
+		l := b.logs[0]
+		releaseSync := b.disk.Hold(logtest.Sync, "*.log")
+		require.NoError(t, b.append(1, journal.MaxEntrySize))
+		go b.logs[1].Flush() // the checkpoint waits for its turn, and so syncs later batches too
+		synctest.Wait()
+		go func() { assert.NoError(t, b.checkpoint()) }()
+		synctest.Wait()
+		releaseRound := b.disk.Hold(logtest.Sync, "__journal.*.?")
+		require.NoError(t, b.append(0, 0))
+		go b.startFlush(l)
+		synctest.Wait()
+		require.NoError(t, b.append(0, 0))
+		releaseSync()
+		synctest.Wait()
+		flushed := l.Flushed()
+		releaseRound()
+		synctest.Wait()
+		require.Equal(t, l.End(), flushed)
+		require.Equal(t, l.End(), l.Flushed())
+		b.requireDurable()
+	})
+}
+
 // writeUntil appends to the broker's only log as a replica does, without waiting for the rounds.
 func (b *broker) writeUntil(stop *atomic.Bool, rng *rand.Rand, all *sync.WaitGroup) (err error) {
 	l := b.logs[0]
