@@ -61,7 +61,8 @@ func (w *workers) runBatch(batch []attempt) (next attempt) {
 			go w.work(finish(c))
 		}
 	}()
-	if w.chooseRecords(c); len(c.passed) > 0 {
+	w.chooseRecords(c)
+	if len(c.passed) > 0 {
 		w.callBatchHandler(c)
 	}
 	returned = true

@@ -109,7 +109,8 @@ func (w *workers) finishKey(key []batchEntry, callSize int) {
 		if staysOpen {
 			w.putBack(key[i+1:], callSize) // first, or the wait log could take only a part of the key
 		}
-		if w.applyResult(e.partition, e.item, res, now); staysOpen {
+		w.applyResult(e.partition, e.item, res, now)
+		if staysOpen {
 			return
 		}
 	}

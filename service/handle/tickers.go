@@ -33,7 +33,8 @@ func (t *tickers) requestAll() {
 
 // noteFinished counts a finished record toward an early commit. The caller must hold the monitor.
 func (t *tickers) noteFinished(bytes int) {
-	if t.finishedBytes += bytes; t.finishedBytes >= earlyCommitBytes {
+	t.finishedBytes += bytes
+	if t.finishedBytes >= earlyCommitBytes {
 		t.finishedBytes = 0
 		t.commit.TickNow()
 	}

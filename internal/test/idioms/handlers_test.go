@@ -203,7 +203,8 @@ func insertInOrderedBatches(r *run) error {
 	rows := make(map[position]bool) // the primary key
 	return r.serve(r.untilDone, func(app *service.App) {
 		service.HandleBatch(app, group, orderTopic, func(ctx context.Context, _ []string) error {
-			if time.Sleep(100 * time.Millisecond); time.Since(r.began) < 3*time.Second {
+			time.Sleep(100 * time.Millisecond)
+			if time.Since(r.began) < 3*time.Second {
 				return handle.Later(time.Second, errors.New("connection refused"))
 			}
 			isFirst := len(rows) == 0

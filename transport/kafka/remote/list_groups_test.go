@@ -44,7 +44,8 @@ func (v *virtualKafka) failProbes(from int, node int32, code int16) {
 		for _, key := range keys {
 			resp.Coordinators = append(resp.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key})
 		}
-		if lookups++; lookups%2 == from%2 {
+		lookups++
+		if lookups%2 == from%2 {
 			resp.Coordinators[7].NodeID, resp.Coordinators[7].ErrorCode = node, code
 		}
 		return resp, nil, true

@@ -57,7 +57,8 @@ func TestOnlyDelayedJobsAfterAResponseArePosted(t *testing.T) {
 		send(rejecting)
 		var want []string
 		for i := range 1026 {
-			if send(request(fmt.Sprint(i), day)); i != 1024 {
+			send(request(fmt.Sprint(i), day))
+			if i != 1024 {
 				want = append(want, fmt.Sprint(i))
 			}
 		}
