@@ -22,9 +22,7 @@ func (h Home) processExited(brokers []partition.Broker) bool {
 	return txn.Home(h).ProcessExited(brokers)
 }
 
-func (h Home) encode(w *wire.Writer) { txn.Home(h).Encode(w) }
-
-func decodeHome(r *wire.Reader) Home { return Home(txn.ReadHome(r)) }
+func layOutHome(h *Home, c *wire.Codec) { txn.LayOutHome((*txn.Home)(h), c) }
 
 // removeMembersOfExitedProcesses removes the members whose process has ended, so that the group
 // need not wait for their sessions to time out. A static member is marked as away instead, and

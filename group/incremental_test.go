@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -189,11 +190,11 @@ func TestStoppingSessionAdoptsDeadlineOfCoordinatorThatIgnoresTheStop(t *testing
 
 func TestIncrementalHeartbeatsSurviveEncoding(t *testing.T) {
 	for _, req := range []HeartbeatRequest{{}, {Incremental: true}, {Incremental: true, Stopping: true}} {
-		got, err := DecodeHeartbeatRequest(encodeMessage(&req))
+		got, err := wire.Decode[HeartbeatRequest](encodeMessage(&req))
 		require.NoError(t, err)
 		require.Equal(t, req, got)
 		resp := HeartbeatResponse{Incremental: req.Incremental}
-		decoded, err := DecodeHeartbeatResponse(encodeMessage(&resp))
+		decoded, err := wire.Decode[HeartbeatResponse](encodeMessage(&resp))
 		require.NoError(t, err)
 		require.Equal(t, resp, decoded)
 	}

@@ -71,10 +71,10 @@ func TestCoordinatorBeyondLimitsRefusesOnlyGrowth(t *testing.T) {
 func TestHeartbeatRefusalIsFinalForEarlierReleases(t *testing.T) {
 	var w wire.Writer
 	resp := HeartbeatResponse{Code: partition.TooManyMembers}
-	resp.Encode(&w)
+	resp.Layout(w.Codec())
 	require.EqualValues(t, partition.Unsupported, wire.NewReader(w.Bytes()).Int16())
 	require.Contains(t, string(w.Bytes()), "Config.MaxMembers")
-	decoded, err := DecodeHeartbeatResponse(w.Bytes())
+	decoded, err := wire.Decode[HeartbeatResponse](w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, resp, decoded)
 }

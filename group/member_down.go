@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/times"
-	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -27,22 +26,4 @@ func (c *Coordinator) describeDownMembers(info *Info, brokers []partition.Broker
 
 func (h Home) isFenced(brokers []partition.Broker) bool {
 	return slices.ContainsFunc(brokers, func(b partition.Broker) bool { return b.ID == h.Broker && b.Fenced })
-}
-
-// encodeDownMembers writes nothing unless a member is down.
-func encodeDownMembers(w *wire.Writer, members []MemberInfo) {
-	if !slices.ContainsFunc(members, func(m MemberInfo) bool { return m.DownBroker != partition.NoBroker }) {
-		return
-	}
-	for i := range members {
-		w.Int32(int32(members[i].DownBroker))
-		w.Int64(int64(members[i].SessionLeft))
-	}
-}
-
-func decodeDownMembers(r *wire.Reader, members []MemberInfo) {
-	for i := range members {
-		members[i].DownBroker = partition.BrokerID(r.Int32())
-		members[i].SessionLeft = time.Duration(r.Int64())
-	}
 }

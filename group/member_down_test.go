@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -41,7 +42,7 @@ func TestDescribeResponseCarriesDownMembersInTrailingField(t *testing.T) {
 	encoded := encodeMessage(&resp)
 	require.True(t, bytes.HasPrefix(encoded, released))
 
-	decoded, err := DecodeDescribeResponse(encoded)
+	decoded, err := wire.Decode[DescribeResponse](encoded)
 	require.NoError(t, err)
 	require.Zero(t, decoded.Info.Members[0].DownBroker)
 	require.EqualValues(t, 3, decoded.Info.Members[1].DownBroker)

@@ -44,8 +44,8 @@ func TestFetchListsPendingOffsetsOnlyOnRequest(t *testing.T) {
 	fetch := func(acceptPending bool) offsets.FetchResponse {
 		sent := offsets.FetchRequest{Member: "x", MemberEpoch: 1, Partitions: parsePartitionIDs("a0 a1"), AcceptPending: acceptPending}
 		w := wire.NewWriter(nil)
-		sent.Encode(w)
-		received, err := offsets.DecodeFetchRequest(w.Bytes())
+		sent.Layout(w.Codec())
+		received, err := wire.Decode[offsets.FetchRequest](w.Bytes())
 		require.NoError(t, err)
 		return s.coordinator.Fetch(received)
 	}

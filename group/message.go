@@ -1,7 +1,6 @@
 package group
 
 import (
-	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/group/classic"
@@ -197,343 +196,131 @@ const (
 	maxListLength       = 1 << 20
 )
 
-// Encode appends the message to w.
-func (m *HeartbeatRequest) Encode(w *wire.Writer) {
-	w.String(m.Group)
-	w.String(m.Member)
-	w.Int32(int32(m.Epoch))
-	w.Int64(m.Sequence)
-	w.Int64(int64(m.Version))
-	w.Bool(m.Owned != nil)
-	partition.EncodeIDs(w, m.Owned)
-	w.Bool(m.Topics != nil)
-	encodeStrings(w, m.Topics)
-	w.Int32(m.SessionMs)
-	w.Int32(m.RebalanceMs)
-	w.String(m.Instance)
-	w.String(m.Assignor)
-	w.String(m.Rack)
-	w.String(m.Client)
-	m.Home.encode(w)
-	w.Int64(int64(m.Seen))
-	w.Int64(m.RetentionMs)
-	if m.Diagnostics != "" {
-		w.Field(1, func(w *wire.Writer) { w.String(m.Diagnostics) })
-	}
-	if m.Host != "" {
-		w.Field(2, func(w *wire.Writer) { w.String(m.Host) })
-	}
-	if len(m.Patterns) > 0 {
-		w.Field(3, func(w *wire.Writer) { encodeStrings(w, m.Patterns) })
-	}
-	if m.StartTime != 0 {
-		w.Field(4, func(w *wire.Writer) { w.Int64(m.StartTime) })
-	}
-	if m.Incremental {
-		w.Field(5, func(w *wire.Writer) { w.Bool(m.Stopping) })
-	}
+// Layout implements [wire.Message].
+func (m *HeartbeatRequest) Layout(c *wire.Codec) {
+	c.String(&m.Group, maxDecodedNameBytes)
+	c.String(&m.Member, maxDecodedNameBytes)
+	c.Int32(&m.Epoch)
+	c.Int64(&m.Sequence)
+	c.Int64(&m.Version)
+	c.HasList(&m.Owned)
+	partition.LayOutIDs(&m.Owned, c)
+	c.HasList(&m.Topics)
+	layOutTopicNames(&m.Topics, c)
+	c.Int32(&m.SessionMs)
+	c.Int32(&m.RebalanceMs)
+	c.String(&m.Instance, maxDecodedNameBytes)
+	c.String(&m.Assignor, maxDecodedNameBytes)
+	c.String(&m.Rack, maxDecodedNameBytes)
+	c.String(&m.Client, maxDecodedNameBytes)
+	layOutHome(&m.Home, c)
+	c.Int64(&m.Seen)
+	c.Int64(&m.RetentionMs)
+	c.OptionalString(1, &m.Diagnostics, MaxDiagnostics)
+	c.OptionalString(2, &m.Host, maxDecodedNameBytes)
+	c.Field(3, func() { layOutTopicNames(&m.Patterns, c) })
+	c.OptionalInt64(4, &m.StartTime)
+	c.FieldWith(5, &m.Incremental, func() { c.Bool(&m.Stopping) })
 }
 
-// DecodeHeartbeatRequest decodes a whole message.
-func DecodeHeartbeatRequest(b []byte) (HeartbeatRequest, error) {
-	r := wire.NewReader(b)
-	m := HeartbeatRequest{
-		Group:    r.String(maxDecodedNameBytes),
-		Member:   r.String(maxDecodedNameBytes),
-		Epoch:    MemberEpoch(r.Int32()),
-		Sequence: r.Int64(),
-		Version:  Version(r.Int64()),
+// Layout implements [wire.Message].
+func (m *HeartbeatResponse) Layout(c *wire.Codec) {
+	// A client that does not know this code would silently retry it, but reports Unsupported with its reason.
+	code, reason := &m.Code, &m.Reason
+	hasFallback := m.Code.Is(partition.LimitExceeded) && m.Reason == ""
+	if hasFallback {
+		code, reason = new(partition.Unsupported), new(m.Code.Error())
 	}
-	m.Owned = listIfPresent(r.Bool(), partition.DecodeIDs(r, maxListLength))
-	m.Topics = listIfPresent(r.Bool(), decodeStrings(r, maxTopics))
-	m.SessionMs = r.Int32()
-	m.RebalanceMs = r.Int32()
-	m.Instance = r.String(maxDecodedNameBytes)
-	m.Assignor = r.String(maxDecodedNameBytes)
-	m.Rack = r.String(maxDecodedNameBytes)
-	m.Client = r.String(maxDecodedNameBytes)
-	m.Home = decodeHome(r)
-	m.Seen = log.Offset(r.Int64())
-	m.RetentionMs = r.Int64()
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			m.Diagnostics = r.String(MaxDiagnostics)
-		case 2:
-			m.Host = r.String(maxDecodedNameBytes)
-		case 3:
-			m.Patterns = decodeStrings(r, maxTopics)
-		case 4:
-			m.StartTime = r.Int64()
-		case 5:
-			m.Incremental, m.Stopping = true, r.Bool()
+	c.Int16(code)
+	c.Int32(&m.Epoch)
+	c.Int32(&m.IntervalMs)
+	c.Int32(&m.SessionMs)
+	c.Int32(&m.RebalanceMs)
+	if c.HasValue(&m.Assignment) {
+		c.Int64(&m.Assignment.Version)
+		partition.LayOutIDs(&m.Assignment.Partitions, c)
+	}
+	c.OptionalString(1, reason, maxDecodedNameBytes)
+	c.FieldIf(2, hasFallback, func() {
+		c.Int16(&m.Code)
+		if c.Decoding() {
+			m.Reason = ""
 		}
 	})
-	return m, err
+	c.Flag(3, &m.Incremental)
 }
 
-// Encode appends the message to w.
-func (m *HeartbeatResponse) Encode(w *wire.Writer) {
-	if m.Code.Is(partition.LimitExceeded) && m.Reason == "" {
-		// Earlier releases silently retry a code that they do not know, but report this one with its reason.
-		fallback := *m
-		fallback.Code, fallback.Reason = partition.Unsupported, m.Code.Error()
-		fallback.Encode(w)
-		w.Field(2, func(w *wire.Writer) { w.Int16(int16(m.Code)) })
-		return
+// Layout implements [wire.Message].
+func (m *DescribeRequest) Layout(c *wire.Codec) { c.String(&m.Group, maxDecodedNameBytes) }
+
+// Layout implements [wire.Message].
+func (m *DescribeResponse) Layout(c *wire.Codec) {
+	info := &m.Info
+	c.Int16(&m.Code)
+	c.String(&info.Group, maxDecodedNameBytes)
+	c.Uint8(&info.Status)
+	c.Int32(&info.Epoch)
+	c.Int32(&info.AssignmentEpoch)
+	for member := range c.List(&info.Members, maxMembers, 12) {
+		layOutMemberInfo(member, c)
 	}
-	w.Int16(int16(m.Code))
-	w.Int32(int32(m.Epoch))
-	w.Int32(m.IntervalMs)
-	w.Int32(m.SessionMs)
-	w.Int32(m.RebalanceMs)
-	w.Bool(m.Assignment != nil)
-	if m.Assignment != nil {
-		w.Int64(int64(m.Assignment.Version))
-		partition.EncodeIDs(w, m.Assignment.Partitions)
-	}
-	w.Field(1, func(w *wire.Writer) {
-		if m.Reason != "" {
-			w.String(m.Reason)
+	offsets.LayOutAnswers(&info.Commits, c)
+	c.FieldIf(1, info.Assignor != "", func() {
+		c.String(&info.Assignor, maxDecodedNameBytes)
+		for i := range info.Members {
+			c.String(&info.Members[i].Instance, maxDecodedNameBytes)
+			c.Bool(&info.Members[i].Away)
 		}
 	})
-	if m.Incremental {
-		w.Field(3, func(w *wire.Writer) { w.Bool(true) })
+	c.FieldIf(2, info.Classic != nil, func() { c.New(&info.Classic).Layout(c) })
+	for member := range c.Column(3, info.Members, func(m *MemberInfo) bool { return m.Diagnostics != "" }) {
+		c.String(&member.Diagnostics, MaxDiagnostics)
 	}
+	c.OptionalInt64(4, &info.Began)
+	c.Flag(5, &info.Disposable)
+	for member := range c.Column(6, info.Members, func(m *MemberInfo) bool { return m.Host != "" }) {
+		c.String(&member.Host, maxDecodedNameBytes)
+	}
+	c.Flag(7, &info.Share)
+	for member := range c.Column(8, info.Members, func(m *MemberInfo) bool { return m.DownBroker != partition.NoBroker }) {
+		c.Int32(&member.DownBroker)
+		c.Int64(&member.SessionLeft)
+	}
+	c.Field(9, func() { partition.LayOutIDs(&info.Unstarted, c) })
+	c.OptionalInt64(10, &info.StartTime)
+	c.Field(11, func() { layOutTopicNames(&info.Subscription, c) })
+	c.Flag(12, &info.MembersHidden)
 }
 
-// DecodeHeartbeatResponse decodes a whole message.
-func DecodeHeartbeatResponse(b []byte) (HeartbeatResponse, error) {
-	r := wire.NewReader(b)
-	m := HeartbeatResponse{
-		Code:        partition.Code(r.Int16()),
-		Epoch:       MemberEpoch(r.Int32()),
-		IntervalMs:  r.Int32(),
-		SessionMs:   r.Int32(),
-		RebalanceMs: r.Int32(),
-	}
-	if r.Bool() {
-		m.Assignment = &Assignment{Version: Version(r.Int64()), Partitions: partition.DecodeIDs(r, maxListLength)}
-	}
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			m.Reason = r.String(maxDecodedNameBytes)
-		case 2:
-			m.Code, m.Reason = partition.Code(r.Int16()), ""
-		case 3:
-			m.Incremental = r.Bool()
-		}
-	})
-	return m, err
+func layOutMemberInfo(m *MemberInfo, c *wire.Codec) {
+	c.String(&m.ID, maxDecodedNameBytes)
+	c.String(&m.Client, maxDecodedNameBytes)
+	c.String(&m.Rack, maxDecodedNameBytes)
+	c.Int32(&m.Epoch)
+	c.Uint8(&m.State)
+	layOutTopicNames(&m.Topics, c)
+	partition.LayOutIDs(&m.Assigned, c)
+	partition.LayOutIDs(&m.Revoking, c)
+	partition.LayOutIDs(&m.Target, c)
 }
 
-// Encode appends the message to w.
-func (m *DescribeRequest) Encode(w *wire.Writer) { w.String(m.Group) }
-
-// DecodeDescribeRequest decodes a whole message.
-func DecodeDescribeRequest(b []byte) (DescribeRequest, error) {
-	r := wire.NewReader(b)
-	m := DescribeRequest{Group: r.String(maxDecodedNameBytes)}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *ListRequest) Layout(c *wire.Codec) {
+	c.Int32(&m.Partition)
+	c.Flag(1, &m.Complete)
 }
 
-// Encode appends the message to w.
-func (m *DescribeResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.String(m.Info.Group)
-	w.Uint8(uint8(m.Info.Status))
-	w.Int32(int32(m.Info.Epoch))
-	w.Int32(int32(m.Info.AssignmentEpoch))
-	w.Count(len(m.Info.Members))
-	for i := range m.Info.Members {
-		encodeMember(w, &m.Info.Members[i])
-	}
-	w.Count(len(m.Info.Commits))
-	for i := range m.Info.Commits {
-		m.Info.Commits[i].Encode(w)
-	}
-	w.Field(1, func(w *wire.Writer) {
-		if m.Info.Assignor == "" {
-			return
-		}
-		w.String(m.Info.Assignor)
-		for i := range m.Info.Members {
-			w.String(m.Info.Members[i].Instance)
-			w.Bool(m.Info.Members[i].Away)
-		}
-	})
-	if m.Info.Classic != nil {
-		w.Field(2, m.Info.Classic.Encode)
-	}
-	if slices.ContainsFunc(m.Info.Members, func(m MemberInfo) bool { return m.Diagnostics != "" }) {
-		w.Field(3, func(w *wire.Writer) {
-			for i := range m.Info.Members {
-				w.String(m.Info.Members[i].Diagnostics)
-			}
-		})
-	}
-	if m.Info.Began != 0 {
-		w.Field(4, func(w *wire.Writer) { w.Int64(int64(m.Info.Began)) })
-	}
-	if m.Info.Disposable {
-		w.Field(5, func(w *wire.Writer) { w.Bool(true) })
-	}
-	if slices.ContainsFunc(m.Info.Members, func(m MemberInfo) bool { return m.Host != "" }) {
-		w.Field(6, func(w *wire.Writer) {
-			for i := range m.Info.Members {
-				w.String(m.Info.Members[i].Host)
-			}
-		})
-	}
-	if m.Info.Share {
-		w.Field(7, func(w *wire.Writer) { w.Bool(true) })
-	}
-	w.Field(8, func(w *wire.Writer) { encodeDownMembers(w, m.Info.Members) })
-	if len(m.Info.Unstarted) > 0 {
-		w.Field(9, func(w *wire.Writer) { partition.EncodeIDs(w, m.Info.Unstarted) })
-	}
-	if m.Info.StartTime != 0 {
-		w.Field(10, func(w *wire.Writer) { w.Int64(m.Info.StartTime) })
-	}
-	if len(m.Info.Subscription) > 0 {
-		w.Field(11, func(w *wire.Writer) { encodeStrings(w, m.Info.Subscription) })
-	}
-	if m.Info.MembersHidden {
-		w.Field(12, func(w *wire.Writer) { w.Bool(true) })
-	}
+// Layout implements [wire.Message].
+func (m *ListResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Grow(len(m.Groups) * usualNameBytes)
+	c.Strings(&m.Groups, maxListLength, maxDecodedNameBytes)
 }
 
-// DecodeDescribeResponse decodes a whole message.
-func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
-	r := wire.NewReader(b)
-	m := DescribeResponse{Code: partition.Code(r.Int16())}
-	m.Info.Group = r.String(maxDecodedNameBytes)
-	m.Info.Status = Status(r.Uint8())
-	m.Info.Epoch = GroupEpoch(r.Int32())
-	m.Info.AssignmentEpoch = GroupEpoch(r.Int32())
-	m.Info.Members = wire.List(r, maxMembers, 12, func() MemberInfo { return decodeMember(r) })
-	m.Info.Commits = wire.List(r, maxListLength, 43, func() offsets.FetchAnswer { return offsets.ReadFetchAnswer(r) })
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			m.Info.Assignor = r.String(maxDecodedNameBytes)
-			for i := range m.Info.Members {
-				m.Info.Members[i].Instance, m.Info.Members[i].Away = r.String(maxDecodedNameBytes), r.Bool()
-			}
-		case 2:
-			m.Info.Classic = classic.ReadDescription(r)
-		case 3:
-			for i := range m.Info.Members {
-				m.Info.Members[i].Diagnostics = r.String(MaxDiagnostics)
-			}
-		case 4:
-			m.Info.Began = log.Offset(r.Int64())
-		case 5:
-			m.Info.Disposable = r.Bool()
-		case 6:
-			for i := range m.Info.Members {
-				m.Info.Members[i].Host = r.String(maxDecodedNameBytes)
-			}
-		case 7:
-			m.Info.Share = r.Bool()
-		case 8:
-			decodeDownMembers(r, m.Info.Members)
-		case 9:
-			m.Info.Unstarted = partition.DecodeIDs(r, maxListLength)
-		case 10:
-			m.Info.StartTime = r.Int64()
-		case 11:
-			m.Info.Subscription = decodeStrings(r, maxTopics)
-		case 12:
-			m.Info.MembersHidden = r.Bool()
-		}
-	})
-	return m, err
-}
-
-func encodeMember(w *wire.Writer, m *MemberInfo) {
-	w.String(m.ID)
-	w.String(m.Client)
-	w.String(m.Rack)
-	w.Int32(int32(m.Epoch))
-	w.Uint8(uint8(m.State))
-	encodeStrings(w, m.Topics)
-	partition.EncodeIDs(w, m.Assigned)
-	partition.EncodeIDs(w, m.Revoking)
-	partition.EncodeIDs(w, m.Target)
-}
-
-func decodeMember(r *wire.Reader) MemberInfo {
-	return MemberInfo{
-		ID:       r.String(maxDecodedNameBytes),
-		Client:   r.String(maxDecodedNameBytes),
-		Rack:     r.String(maxDecodedNameBytes),
-		Epoch:    MemberEpoch(r.Int32()),
-		State:    State(r.Uint8()),
-		Topics:   decodeStrings(r, maxTopics),
-		Assigned: partition.DecodeIDs(r, maxListLength),
-		Revoking: partition.DecodeIDs(r, maxListLength),
-		Target:   partition.DecodeIDs(r, maxListLength),
-	}
-}
-
-// Encode appends the message to w.
-func (m *ListRequest) Encode(w *wire.Writer) {
-	w.Int32(int32(m.Partition))
-	if m.Complete {
-		w.Field(1, func(w *wire.Writer) { w.Bool(true) })
-	}
-}
-
-// DecodeListRequest decodes a whole message.
-func DecodeListRequest(b []byte) (ListRequest, error) {
-	r := wire.NewReader(b)
-	m := ListRequest{Partition: partition.PartitionID(r.Int32())}
-	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == 1 {
-			m.Complete = r.Bool()
-		}
-	})
-	return m, err
-}
-
-// Encode appends the message to w.
-func (m *ListResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	encodeStrings(w, m.Groups)
-}
-
-// DecodeListResponse decodes a whole message.
-func DecodeListResponse(b []byte) (ListResponse, error) {
-	r := wire.NewReader(b)
-	m := ListResponse{Code: partition.Code(r.Int16()), Groups: decodeStrings(r, maxListLength)}
-	return m, r.Rest(nil)
-}
-
-// usualNameBytes estimates an encoded topic name, so that a long list is not copied as it grows.
+// usualNameBytes estimates an encoded name, so that a long list is not copied as it grows.
 const usualNameBytes = 24
 
-func encodeStrings(w *wire.Writer, all []string) {
-	w.Grow(len(all) * usualNameBytes)
-	w.Count(len(all))
-	for _, s := range all {
-		w.String(s)
-	}
-}
-
-func decodeStrings(r *wire.Reader, limit int) []string {
-	return wire.List(r, limit, 1, func() string { return r.String(maxDecodedNameBytes) })
-}
-
-// listIfPresent returns nil for an absent list and a non-nil slice for a present one, even if it is
-// empty.
-func listIfPresent[T any](present bool, list []T) []T {
-	if !present {
-		return nil
-	}
-	if list == nil {
-		return []T{}
-	}
-	return list
+func layOutTopicNames(names *[]string, c *wire.Codec) {
+	c.Grow(len(*names) * usualNameBytes)
+	c.Strings(names, maxTopics, maxDecodedNameBytes)
 }

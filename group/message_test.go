@@ -11,9 +11,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func encodeMessage(m interface{ Encode(*wire.Writer) }) []byte {
+func encodeMessage(m interface{ Layout(c *wire.Codec) }) []byte {
 	w := wire.NewWriter(nil)
-	m.Encode(w)
+	m.Layout(w.Codec())
 	return w.Bytes()
 }
 
@@ -31,7 +31,7 @@ func TestMessagesRoundTrip(t *testing.T) {
 			Home: Home{Broker: 1, Directory: partition.UUID{2}, Incarnation: partition.UUID{3}}, Seen: 7, RetentionMs: 8, Diagnostics: "d", Host: "h",
 		},
 	} {
-		got, err := DecodeHeartbeatRequest(encodeMessage(&m))
+		got, err := wire.Decode[HeartbeatRequest](encodeMessage(&m))
 		require.NoError(t, err)
 		require.Equal(t, m, got)
 	}
@@ -39,7 +39,7 @@ func TestMessagesRoundTrip(t *testing.T) {
 		{Code: partition.FencedMember},
 		{Epoch: 3, IntervalMs: 1, SessionMs: 2, RebalanceMs: 3, Assignment: &Assignment{Version: 7, Partitions: []partition.ID{partitionID(1, 0)}}},
 	} {
-		got, err := DecodeHeartbeatResponse(encodeMessage(&m))
+		got, err := wire.Decode[HeartbeatResponse](encodeMessage(&m))
 		require.NoError(t, err)
 		require.Equal(t, m, got)
 	}
@@ -49,15 +49,15 @@ func TestMessagesRoundTrip(t *testing.T) {
 			Assigned: []partition.ID{partitionID(1, 0)}, Revoking: []partition.ID{partitionID(1, 1)}, Target: []partition.ID{partitionID(1, 2)}}},
 		Commits: []offsets.FetchAnswer{{ID: partitionID(1, 0), Found: true, Commit: offsets.Commit{Offset: 4}}},
 	}}
-	got, err := DecodeDescribeResponse(encodeMessage(&info))
+	got, err := wire.Decode[DescribeResponse](encodeMessage(&info))
 	require.NoError(t, err)
 	require.Equal(t, info, got)
 	list := ListRequest{Partition: 7}
-	gotList, err := DecodeListRequest(encodeMessage(&list))
+	gotList, err := wire.Decode[ListRequest](encodeMessage(&list))
 	require.NoError(t, err)
 	require.Equal(t, list, gotList)
 	names := ListResponse{Groups: []string{"a", "b"}}
-	gotNames, err := DecodeListResponse(encodeMessage(&names))
+	gotNames, err := wire.Decode[ListResponse](encodeMessage(&names))
 	require.NoError(t, err)
 	require.Equal(t, names, gotNames)
 }
@@ -129,23 +129,23 @@ func FuzzMessages(f *testing.F) {
 	f.Add(encodeMessage(&DescribeResponse{Info: Info{Members: []MemberInfo{{ID: "m"}}}}))
 	f.Add(encodeMessage(&ListResponse{Groups: []string{"a"}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if m, err := DecodeHeartbeatRequest(b); err == nil {
-			again, err := DecodeHeartbeatRequest(encodeMessage(&m))
+		if m, err := wire.Decode[HeartbeatRequest](b); err == nil {
+			again, err := wire.Decode[HeartbeatRequest](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
-		if m, err := DecodeHeartbeatResponse(b); err == nil {
-			again, err := DecodeHeartbeatResponse(encodeMessage(&m))
+		if m, err := wire.Decode[HeartbeatResponse](b); err == nil {
+			again, err := wire.Decode[HeartbeatResponse](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
-		if m, err := DecodeDescribeResponse(b); err == nil {
-			again, err := DecodeDescribeResponse(encodeMessage(&m))
+		if m, err := wire.Decode[DescribeResponse](b); err == nil {
+			again, err := wire.Decode[DescribeResponse](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
-		if m, err := DecodeListResponse(b); err == nil {
-			again, err := DecodeListResponse(encodeMessage(&m))
+		if m, err := wire.Decode[ListResponse](b); err == nil {
+			again, err := wire.Decode[ListResponse](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}

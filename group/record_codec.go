@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -164,7 +163,7 @@ func encodeTransactionRecord(group string, rec transactionRecord) (key, value []
 	w.Int16(recordValueVersion)
 	w.Int64(rec.serial)
 	w.Bool(rec.open)
-	txn.EncodeCommits(w, rec.commits)
+	w.Write(rec.commits, offsets.LayOutCommits)
 	if rec.sequence != 0 {
 		w.String(rec.member)
 		w.Int64(rec.sequence)
@@ -185,7 +184,7 @@ func decodeTransactionRecord(key, value []byte) (string, Record, error) {
 	if _, err := readValueVersion(r, recordKindTransaction); err != nil {
 		return "", nil, err
 	}
-	rec.serial, rec.open, rec.commits = r.Int64(), r.Bool(), txn.ReadCommits(r)
+	rec.serial, rec.open, rec.commits = r.Int64(), r.Bool(), r.Read(offsets.LayOutCommits)
 	if r.Left() > 0 {
 		rec.member, rec.sequence = r.String(maxDecodedNameBytes), r.Int64()
 	}

@@ -45,9 +45,9 @@ func decodeFields(r *wire.Reader, kind, version int16, member string) stateRecor
 	case recordKindClassicMember:
 		return decodeClassicMemberRecord(r, member)
 	case recordKindShareGroup:
-		return shareGroupRecord{share.ReadHeader(r)}
+		return shareGroupRecord{r.Read((*share.Header).Layout)}
 	case recordKindShareMember:
-		return shareMemberRecord{member, new(share.ReadMember(r))}
+		return shareMemberRecord{member, new(r.Read((*share.Member).Layout))}
 	case recordKindTargetEpoch:
 		return decodeTargetEpochRecord(r)
 	case recordKindTargetAssignment:
@@ -140,21 +140,21 @@ func (rec MemberRecord) envelope() recordEnvelope {
 
 func (rec MemberRecord) encodeFields(w *wire.Writer) {
 	w.Int64(rec.Joined)
-	encodeStrings(w, rec.Topics)
+	w.Write(rec.Topics, layOutTopicNames)
 	w.Int32(rec.SessionMs)
 	w.Int32(rec.RebalanceMs)
 	w.String(rec.Rack)
 	w.String(rec.Client)
-	rec.Home.encode(w)
+	w.Write(rec.Home, layOutHome)
 }
 
 func decodeMemberRecord(r *wire.Reader, member string, version int16) MemberRecord {
 	rec := MemberRecord{
-		Member: member, Joined: r.Int64(), Topics: decodeStrings(r, maxTopics),
+		Member: member, Joined: r.Int64(), Topics: r.Read(layOutTopicNames),
 		SessionMs: r.Int32(), RebalanceMs: r.Int32(), Rack: r.String(maxDecodedNameBytes), Client: r.String(maxDecodedNameBytes),
 	}
 	if version >= memberRecordVersion {
-		rec.Home = decodeHome(r)
+		rec.Home = r.Read(layOutHome)
 	}
 	return rec
 }
@@ -178,11 +178,11 @@ func (rec classicGroupRecord) envelope() recordEnvelope {
 }
 
 func (rec classicGroupRecord) encodeFields(w *wire.Writer) {
-	rec.header.Encode(w)
+	rec.header.Layout(w.Codec())
 }
 
 func decodeClassicGroupRecord(r *wire.Reader) classicGroupRecord {
-	return classicGroupRecord{classic.ReadHeader(r)}
+	return classicGroupRecord{new(r.Read((*classic.Header).Layout))}
 }
 
 func (rec classicMemberRecord) envelope() recordEnvelope {
@@ -190,11 +190,11 @@ func (rec classicMemberRecord) envelope() recordEnvelope {
 }
 
 func (rec classicMemberRecord) encodeFields(w *wire.Writer) {
-	rec.member.Encode(w)
+	rec.member.Layout(w.Codec())
 }
 
 func decodeClassicMemberRecord(r *wire.Reader, member string) classicMemberRecord {
-	return classicMemberRecord{member, classic.ReadMember(r)}
+	return classicMemberRecord{member, new(r.Read((*classic.Member).Layout))}
 }
 
 func (rec TargetEpochRecord) envelope() recordEnvelope {
@@ -214,11 +214,11 @@ func (rec TargetRecord) envelope() recordEnvelope {
 }
 
 func (rec TargetRecord) encodeFields(w *wire.Writer) {
-	partition.EncodeIDs(w, rec.Partitions)
+	w.Write(rec.Partitions, partition.LayOutIDs)
 }
 
 func decodeTargetRecord(r *wire.Reader, member string) TargetRecord {
-	return TargetRecord{Member: member, Partitions: partition.DecodeIDs(r, maxListLength)}
+	return TargetRecord{Member: member, Partitions: r.Read(partition.LayOutIDs)}
 }
 
 func (rec CurrentRecord) envelope() recordEnvelope {
@@ -245,14 +245,14 @@ func encodeAssignedPartitions(w *wire.Writer, all []AssignedPartition) {
 	w.Grow(len(all) * (16 + 4 + 4))
 	w.Count(len(all))
 	for _, g := range all {
-		g.ID.Encode(w)
+		g.ID.Layout(w.Codec())
 		w.Int32(int32(g.Epoch))
 	}
 }
 
 func decodeAssignedPartitions(r *wire.Reader) []AssignedPartition {
 	return wire.List(r, maxListLength, 24, func() AssignedPartition {
-		return AssignedPartition{ID: partition.DecodeID(r), Epoch: MemberEpoch(r.Int32())}
+		return AssignedPartition{ID: r.Read((*partition.ID).Layout), Epoch: MemberEpoch(r.Int32())}
 	})
 }
 
@@ -260,10 +260,10 @@ func (rec shareGroupRecord) envelope() recordEnvelope {
 	return recordEnvelope{kind: recordKindShareGroup, tombstone: rec.header == share.Header{}}
 }
 
-func (rec shareGroupRecord) encodeFields(w *wire.Writer) { rec.header.Encode(w) }
+func (rec shareGroupRecord) encodeFields(w *wire.Writer) { rec.header.Layout(w.Codec()) }
 
 func (rec shareMemberRecord) envelope() recordEnvelope {
 	return recordEnvelope{kind: recordKindShareMember, member: rec.id, tombstone: rec.member == nil}
 }
 
-func (rec shareMemberRecord) encodeFields(w *wire.Writer) { rec.member.Encode(w) }
+func (rec shareMemberRecord) encodeFields(w *wire.Writer) { rec.member.Layout(w.Codec()) }

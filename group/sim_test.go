@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa/group/coordinator"
 	"github.com/samsalog/samsa/internal/base/times"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -433,7 +434,7 @@ func (m *sim) finishRevocation(x *simMember, ids []partition.ID) {
 func (m *sim) sendHeartbeat(x *simMember, r HeartbeatRequest) {
 	w := encodeMessage(&r)
 	m.sendOverFaultyNetwork(func() {
-		in, err := DecodeHeartbeatRequest(w)
+		in, err := wire.Decode[HeartbeatRequest](w)
 		require.NoError(m.t, err)
 		if m.coordinator == nil {
 			m.sendOverFaultyNetwork(func() { m.stepMember(x, Unanswered{Sequence: r.Sequence}) })

@@ -71,7 +71,7 @@ func (rec subscriptionSpecRecord) envelope() recordEnvelope {
 
 func (rec subscriptionSpecRecord) encodeFields(w *wire.Writer) {
 	rec.epoch.encodeFields(w)
-	encodeStrings(w, rec.patterns)
+	w.Write(rec.patterns, layOutTopicNames)
 	w.Int64(rec.startTime)
 	w.Count(len(rec.named))
 	for _, t := range rec.named {
@@ -82,7 +82,7 @@ func (rec subscriptionSpecRecord) encodeFields(w *wire.Writer) {
 
 func decodeSubscriptionSpecRecord(r *wire.Reader) subscriptionSpecRecord {
 	rec := subscriptionSpecRecord{epoch: decodeEpochRecord(r)}
-	rec.patterns = decodeStrings(r, maxTopics)
+	rec.patterns = r.Read(layOutTopicNames)
 	rec.startTime = r.Int64()
 	for range r.Count(maxTopics, len(partition.UUID{})) {
 		rec.named = append(rec.named, namedTopic{r.String(maxDecodedNameBytes), r.ID()})

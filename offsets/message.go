@@ -117,192 +117,77 @@ const (
 	maxPartitions = 1 << 20 // partitions in one message
 )
 
-// Encode appends the message to w.
-func (m *CommitRequest) Encode(w *wire.Writer) {
-	w.String(m.Group)
-	w.String(m.Member)
-	w.Int32(int32(m.MemberEpoch))
-	w.Int64(m.Sequence)
-	w.Count(len(m.Partitions))
-	for i := range m.Partitions {
-		p := &m.Partitions[i]
-		p.ID.Encode(w)
-		w.Int64(int64(p.Offset))
-		w.Int32(int32(p.Epoch))
-		w.String(p.Metadata)
+// Minimum encoded sizes of list elements.
+const (
+	minCommitBytes = 33
+	minAnswerBytes = 43
+)
+
+// Layout implements [wire.Message].
+func (m *CommitRequest) Layout(c *wire.Codec) {
+	c.String(&m.Group, maxNameBytes)
+	c.String(&m.Member, maxNameBytes)
+	c.Int32(&m.MemberEpoch)
+	c.Int64(&m.Sequence)
+	LayOutCommits(&m.Partitions, c)
+	c.Field(1, func() { c.Uint8(&m.Mode) })
+	c.OptionalInt64(2, &m.Began)
+}
+
+// LayOutCommits codes a list of commits. Transactions also store this encoding.
+func LayOutCommits(all *[]PartitionCommit, c *wire.Codec) {
+	for p := range c.List(all, maxPartitions, minCommitBytes) {
+		p.ID.Layout(c)
+		c.Int64(&p.Offset)
+		c.Int32(&p.Epoch)
+		c.String(&p.Metadata, MaxMetadata)
 	}
-	w.Field(1, func(w *wire.Writer) {
-		if m.Mode != CommitHeld {
-			w.Uint8(uint8(m.Mode))
+}
+
+// Layout implements [wire.Message].
+func (m *RestoreRequest) Layout(c *wire.Codec) {
+	c.String(&m.Mark, partition.MaxRestoreMark)
+	m.CommitRequest.Layout(c)
+}
+
+// Layout implements [wire.Message].
+func (m *CommitResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Int16s(&m.Partitions, maxPartitions)
+}
+
+// Layout implements [wire.Message].
+func (m *FetchRequest) Layout(c *wire.Codec) {
+	c.String(&m.Group, maxNameBytes)
+	c.String(&m.Member, maxNameBytes)
+	c.Int32(&m.MemberEpoch)
+	c.HasList(&m.Partitions)
+	partition.LayOutIDs(&m.Partitions, c)
+	c.Field(1, func() { partition.LayOutIDs(&m.CreationOf, c) })
+	c.Flag(2, &m.AcceptPending)
+}
+
+// Layout implements [wire.Message].
+func (m *FetchResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	LayOutAnswers(&m.Partitions, c)
+	c.Field(1, func() { partition.LayOutIDs(&m.Pending, c) })
+	c.Field(2, func() {
+		for at := range c.List(&m.Created, maxPartitions, 8) {
+			c.Int64(at)
 		}
 	})
-	if m.Began != 0 {
-		w.Field(2, func(w *wire.Writer) { w.Int64(int64(m.Began)) })
-	}
 }
 
-// DecodeCommitRequest decodes a whole message.
-func DecodeCommitRequest(b []byte) (CommitRequest, error) {
-	return readCommitRequest(wire.NewReader(b))
-}
-
-// readCommitRequest reads the rest of a message, including its optional fields.
-func readCommitRequest(r *wire.Reader) (CommitRequest, error) {
-	m := CommitRequest{
-		Group:       r.String(maxNameBytes),
-		Member:      r.String(maxNameBytes),
-		MemberEpoch: MemberEpoch(r.Int32()),
-		Sequence:    r.Int64(),
-	}
-	m.Partitions = wire.List(r, maxPartitions, 33, func() PartitionCommit {
-		return PartitionCommit{
-			ID:       partition.DecodeID(r),
-			Offset:   log.Offset(r.Int64()),
-			Epoch:    log.Epoch(r.Int32()),
-			Metadata: r.String(MaxMetadata),
-		}
-	})
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			m.Mode = CommitMode(r.Uint8())
-		case 2:
-			m.Began = log.Offset(r.Int64())
-		}
-	})
-	return m, err
-}
-
-// Encode appends the message to w.
-func (m *RestoreRequest) Encode(w *wire.Writer) {
-	w.String(m.Mark)
-	m.CommitRequest.Encode(w)
-}
-
-// DecodeRestoreRequest decodes a whole message.
-func DecodeRestoreRequest(b []byte) (m RestoreRequest, err error) {
-	r := wire.NewReader(b)
-	m.Mark = r.String(partition.MaxRestoreMark)
-	m.CommitRequest, err = readCommitRequest(r)
-	return m, err
-}
-
-// Encode appends the message to w.
-func (m *CommitResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.Count(len(m.Partitions))
-	for _, code := range m.Partitions {
-		w.Int16(int16(code))
-	}
-}
-
-// DecodeCommitResponse decodes a whole message.
-func DecodeCommitResponse(b []byte) (CommitResponse, error) {
-	r := wire.NewReader(b)
-	m := CommitResponse{Code: partition.Code(r.Int16())}
-	m.Partitions = wire.List(r, maxPartitions, 2, func() partition.Code { return partition.Code(r.Int16()) })
-	return m, r.Rest(nil)
-}
-
-// Encode appends the message to w.
-func (m *FetchRequest) Encode(w *wire.Writer) {
-	w.String(m.Group)
-	w.String(m.Member)
-	w.Int32(int32(m.MemberEpoch))
-	w.Bool(m.Partitions != nil)
-	partition.EncodeIDs(w, m.Partitions)
-	if len(m.CreationOf) > 0 {
-		w.Field(1, func(w *wire.Writer) { partition.EncodeIDs(w, m.CreationOf) })
-	}
-	if m.AcceptPending {
-		w.Field(2, func(w *wire.Writer) { w.Bool(true) })
-	}
-}
-
-// DecodeFetchRequest decodes a whole message.
-func DecodeFetchRequest(b []byte) (FetchRequest, error) {
-	r := wire.NewReader(b)
-	m := FetchRequest{
-		Group:       r.String(maxNameBytes),
-		Member:      r.String(maxNameBytes),
-		MemberEpoch: MemberEpoch(r.Int32()),
-	}
-	hasPartitions := r.Bool()
-	m.Partitions = partition.DecodeIDs(r, maxPartitions)
-	if hasPartitions && m.Partitions == nil {
-		m.Partitions = []partition.ID{}
-	} else if !hasPartitions {
-		m.Partitions = nil
-	}
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			m.CreationOf = partition.DecodeIDs(r, maxPartitions)
-		case 2:
-			m.AcceptPending = r.Bool()
-		}
-	})
-	return m, err
-}
-
-// Encode appends the message to w.
-func (m *FetchResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.Count(len(m.Partitions))
-	for i := range m.Partitions {
-		m.Partitions[i].Encode(w)
-	}
-	if len(m.Pending) > 0 {
-		w.Field(1, func(w *wire.Writer) { partition.EncodeIDs(w, m.Pending) })
-	}
-	if len(m.Created) > 0 {
-		w.Field(2, func(w *wire.Writer) {
-			w.Count(len(m.Created))
-			for _, at := range m.Created {
-				w.Int64(int64(at))
-			}
-		})
-	}
-}
-
-// DecodeFetchResponse decodes a whole message.
-func DecodeFetchResponse(b []byte) (FetchResponse, error) {
-	r := wire.NewReader(b)
-	m := FetchResponse{Code: partition.Code(r.Int16())}
-	m.Partitions = wire.List(r, maxPartitions, 43, func() FetchAnswer { return ReadFetchAnswer(r) })
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			m.Pending = partition.DecodeIDs(r, maxPartitions)
-		case 2:
-			m.Created = wire.List(r, maxPartitions, 8, func() log.Offset { return log.Offset(r.Int64()) })
-		}
-	})
-	return m, err
-}
-
-// Encode appends the result to w.
-func (a *FetchAnswer) Encode(w *wire.Writer) {
-	a.ID.Encode(w)
-	w.Bool(a.Found)
-	w.Bool(a.Younger)
-	w.Int64(int64(a.Commit.Offset))
-	w.Int32(int32(a.Commit.Epoch))
-	w.String(a.Commit.Metadata)
-	w.Int64(a.Commit.Timestamp)
-}
-
-// ReadFetchAnswer decodes one FetchAnswer from r, as part of a larger message.
-func ReadFetchAnswer(r *wire.Reader) FetchAnswer {
-	return FetchAnswer{
-		ID:      partition.DecodeID(r),
-		Found:   r.Bool(),
-		Younger: r.Bool(),
-		Commit: Commit{
-			Offset:    log.Offset(r.Int64()),
-			Epoch:     log.Epoch(r.Int32()),
-			Metadata:  r.String(MaxMetadata),
-			Timestamp: r.Int64(),
-		},
+// LayOutAnswers codes a list of committed offsets, as part of a message.
+func LayOutAnswers(all *[]FetchAnswer, c *wire.Codec) {
+	for a := range c.List(all, maxPartitions, minAnswerBytes) {
+		a.ID.Layout(c)
+		c.Bool(&a.Found)
+		c.Bool(&a.Younger)
+		c.Int64(&a.Commit.Offset)
+		c.Int32(&a.Commit.Epoch)
+		c.String(&a.Commit.Metadata, MaxMetadata)
+		c.Int64(&a.Commit.Timestamp)
 	}
 }

@@ -119,9 +119,9 @@ func TestCommitTableListsTopicsWithCommits(t *testing.T) {
 	require.Equal(t, []partition.UUID{{1}}, topics())
 }
 
-func encodeMessage(m interface{ Encode(*wire.Writer) }) []byte {
+func encodeMessage(m interface{ Layout(c *wire.Codec) }) []byte {
 	w := wire.NewWriter(nil)
-	m.Encode(w)
+	m.Layout(w.Codec())
 	return w.Bytes()
 }
 
@@ -129,20 +129,20 @@ func TestMessagesRoundTrip(t *testing.T) {
 	commit := CommitRequest{Group: "g", Member: "m", MemberEpoch: 3, Sequence: 8, Partitions: []PartitionCommit{
 		{ID: partitionID(1, 2), Offset: 10, Epoch: 4, Metadata: "x"}, {ID: partitionID(9, 0), Offset: 0, Epoch: log.NoEpoch},
 	}}
-	gotCommit, err := DecodeCommitRequest(encodeMessage(&commit))
+	gotCommit, err := wire.Decode[CommitRequest](encodeMessage(&commit))
 	require.NoError(t, err)
 	require.Equal(t, commit, gotCommit)
 
 	for _, parts := range [][]partition.ID{nil, {}, {partitionID(1, 0), partitionID(1, 1)}} {
 		fetch := FetchRequest{Group: "g", MemberEpoch: NoMember, Partitions: parts}
-		got, err := DecodeFetchRequest(encodeMessage(&fetch))
+		got, err := wire.Decode[FetchRequest](encodeMessage(&fetch))
 		require.NoError(t, err)
 		require.Equal(t, fetch, got)
 	}
 	resp := FetchResponse{Partitions: []FetchAnswer{
 		{ID: partitionID(1, 0), Found: true, Commit: Commit{1, 2, "m", 3}}, {ID: partitionID(1, 1)},
 	}}
-	gotResp, err := DecodeFetchResponse(encodeMessage(&resp))
+	gotResp, err := wire.Decode[FetchResponse](encodeMessage(&resp))
 	require.NoError(t, err)
 	require.Equal(t, resp, gotResp)
 }
@@ -168,28 +168,28 @@ func FuzzMessages(f *testing.F) {
 	f.Add(encodeMessage(&FetchRequest{Group: "g", Partitions: []partition.ID{partitionID(1, 1)}}))
 	f.Add(encodeMessage(&FetchResponse{Partitions: []FetchAnswer{{ID: partitionID(1, 1), Found: true}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if m, err := DecodeCommitRequest(b); err == nil {
-			again, err := DecodeCommitRequest(encodeMessage(&m))
+		if m, err := wire.Decode[CommitRequest](b); err == nil {
+			again, err := wire.Decode[CommitRequest](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
-		if m, err := DecodeRestoreRequest(b); err == nil {
-			again, err := DecodeRestoreRequest(encodeMessage(&m))
+		if m, err := wire.Decode[RestoreRequest](b); err == nil {
+			again, err := wire.Decode[RestoreRequest](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
-		if m, err := DecodeCommitResponse(b); err == nil {
-			again, err := DecodeCommitResponse(encodeMessage(&m))
+		if m, err := wire.Decode[CommitResponse](b); err == nil {
+			again, err := wire.Decode[CommitResponse](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
-		if m, err := DecodeFetchRequest(b); err == nil {
-			again, err := DecodeFetchRequest(encodeMessage(&m))
+		if m, err := wire.Decode[FetchRequest](b); err == nil {
+			again, err := wire.Decode[FetchRequest](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
-		if m, err := DecodeFetchResponse(b); err == nil {
-			again, err := DecodeFetchResponse(encodeMessage(&m))
+		if m, err := wire.Decode[FetchResponse](b); err == nil {
+			again, err := wire.Decode[FetchResponse](encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}

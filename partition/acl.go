@@ -40,40 +40,27 @@ func (t *Table) changeACLs(r ChangeACLs) bool {
 
 func (r ChangeACLs) decode() (acl.Change, error) {
 	reader := wire.NewReader(r.Change)
-	change := acl.DecodeChange(reader)
+	change := reader.Read((*acl.Change).Layout)
 	return change, reader.Done()
 }
 
-func (d *decoder) readChangeACLs() ChangeACLs {
-	r := ChangeACLs{d.Blob(d.Left())}
-	if _, err := r.decode(); err != nil {
-		d.failMalformedf("change of ACLs: %v", err)
+func readChangeACLs(r *wire.Reader) ChangeACLs {
+	rec := ChangeACLs{r.Blob(r.Left())}
+	if _, err := rec.decode(); err != nil {
+		r.Failf("change of ACLs: %v", err)
 	}
-	return r
+	return rec
 }
 
 func (s aclState) encode(w *wire.Writer) {
 	w.Int64(int64(s.changedAt))
-	s.policy.Encode(w)
+	w.Write(s.policy, acl.LayOutPolicy)
 }
 
-func (d *decoder) readACLState() aclState {
-	changedAt, policy := d.readOffset(), acl.DecodePolicy(&d.Reader)
+func readACLState(r *wire.Reader) aclState {
+	changedAt, policy := log.Offset(r.Int64()), r.Read(acl.LayOutPolicy)
 	if changedAt <= 0 {
-		d.failMalformedf("ACLs changed at offset %d", changedAt)
+		r.Failf("ACLs changed at offset %d", changedAt)
 	}
 	return aclState{policy, changedAt, policy.Enforced()}
-}
-
-func (m *Image) encodeACLSummary(w *wire.Writer) {
-	if m.ACLsChangedAt > 0 {
-		w.Int64(int64(m.ACLsChangedAt))
-		w.Bool(m.ACLsEnforced)
-	}
-}
-
-func (m *Image) decodeACLSummary(r *wire.Reader) {
-	if changedAt, enforced := log.Offset(r.Int64()), r.Bool(); changedAt > 0 {
-		m.ACLsChangedAt, m.ACLsEnforced = changedAt, enforced
-	}
 }

@@ -13,13 +13,13 @@ func TestSnapshotRejectsACLsThatChangedAtOffsetZero(t *testing.T) {
 	table.Apply(7, sampleACLRecords())
 	var w wire.Writer
 	aclState{policy: table.acls.policy}.encode(&w)
-	d := decoder{Reader: *wire.NewReader(w.Bytes())}
-	d.readACLState()
-	require.ErrorIs(t, d.Done(), wire.ErrMalformed)
+	r := wire.NewReader(w.Bytes())
+	readACLState(r)
+	require.ErrorIs(t, r.Done(), wire.ErrMalformed)
 }
 
 func TestImageOmitsTheACLSummaryUntilACLsChange(t *testing.T) {
-	var w wire.Writer
-	new(Image).encodeACLSummary(&w)
-	require.Empty(t, w.Bytes())
+	plain := wire.Encode(new(Image))
+	require.Equal(t, plain, wire.Encode(&Image{ACLsEnforced: true}))
+	require.NotEqual(t, plain, wire.Encode(&Image{ACLsChangedAt: 1}))
 }

@@ -10,11 +10,11 @@ import (
 
 func sampleACLRecords() []Record {
 	var w wire.Writer
-	acl.Change{
+	w.Write(acl.Change{
 		Create:        []acl.Entry{{Principal: "User:a", Host: "h", Resource: acl.Resource{Type: acl.Topic, Name: "t"}, Prefixed: true, Operation: acl.Write}},
 		Delete:        []acl.Entry{{Principal: "User:b", Host: "*", Resource: acl.Resource{Type: acl.Group, Name: "g"}, Operation: acl.Delete, Deny: true}},
 		AddSuperUsers: []string{"User:c"}, RemoveSuperUsers: []string{"User:d"}, Enforce: new(true),
-	}.Encode(&w)
+	}, (*acl.Change).Layout)
 	return []Record{ChangeACLs{w.Bytes()}}
 }
 
@@ -44,9 +44,9 @@ func TestImageHasTheSwitchButNoACLs(t *testing.T) {
 	table := NewTable()
 	table.Apply(7, sampleACLRecords())
 	var w wire.Writer
-	new(table.Image(UUID{1}, 1, nil)).Encode(&w)
+	new(table.Image(UUID{1}, 1, nil)).Layout(w.Codec())
 	require.NotContains(t, string(w.Bytes()), "User:")
-	image, err := DecodeImage(w.Bytes())
+	image, err := wire.Decode[Image](w.Bytes())
 	require.NoError(t, err)
 	restored, err := Restore(image)
 	require.NoError(t, err)

@@ -99,189 +99,84 @@ type (
 	}
 )
 
-// Encode appends m to a message.
-func (m *DeleteTopicRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	w.String(m.Name)
-	w.ID(m.Topic)
+// Layout implements [wire.Message].
+func (m *DeleteTopicRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	c.String(&m.Name, maxTextLength)
+	c.ID(&m.Topic)
 }
 
-// DecodeDeleteTopicRequest is the inverse of Encode.
-func DecodeDeleteTopicRequest(b []byte) (DeleteTopicRequest, error) {
-	d := newDecoder(b)
-	m := DeleteTopicRequest{Seen: d.readOffset(), Name: d.String(maxTextLength), Topic: d.ID()}
-	return m, d.skipOptionalFields()
+// Layout implements [wire.Message].
+func (m *AddPartitionsRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	c.ID(&m.Topic)
+	c.Int(&m.Total)
 }
 
-// Encode appends m to a message.
-func (m *AddPartitionsRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	w.ID(m.Topic)
-	w.Int64(int64(m.Total))
-}
-
-// DecodeAddPartitionsRequest is the inverse of Encode.
-func DecodeAddPartitionsRequest(b []byte) (AddPartitionsRequest, error) {
-	d := newDecoder(b)
-	m := AddPartitionsRequest{Seen: d.readOffset(), Topic: d.ID(), Total: d.readInt()}
-	return m, d.skipOptionalFields()
-}
-
-// Encode appends m to a message.
-func (m *AlterTopicRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	w.ID(m.Topic)
-	m.Config.encode(w)
-	w.Field(1, m.Config.encodeCleanupSettingsIfSet)
-	w.Field(2, m.Config.encodeTimestampSettingsIfSet)
-	w.Field(3, m.Config.encodeKeyHistoryIfSet)
-	if !m.OnlyValues {
-		w.Field(4, m.Config.encodeMarks)
+// Layout implements [wire.Message]. It does not validate the config.
+func (m *AlterTopicRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	c.ID(&m.Topic)
+	layOutBasicSettings(&m.Config, c)
+	c.Field(1, func() { layOutCleanupSettings(&m.Config, c) })
+	c.Field(2, func() { layOutTimestampSettings(&m.Config, c) })
+	c.Flag(3, &m.Config.KeyHistory)
+	hasMarks := layOutOptionalMarks(c, 4, !m.OnlyValues, &m.Config)
+	if c.Decoding() {
+		m.OnlyValues = !hasMarks
 	}
 }
 
-// DecodeAlterTopicRequest is the inverse of Encode. The config is not validated.
-func DecodeAlterTopicRequest(b []byte) (AlterTopicRequest, error) {
-	d := newDecoder(b)
-	m := AlterTopicRequest{Seen: d.readOffset(), Topic: d.ID(), Config: d.readTopicConfig()}
-	var marks optionalMarks
-	err := d.readOptionalFields(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			m.Config.decodeCleanupSettings(r)
-		case 2:
-			m.Config.decodeTimestampSettings(r)
-		case 3:
-			m.Config.KeyHistory = r.Bool()
-		case 4:
-			marks = decodeMarks(r)
-		}
-	})
-	m.Config = marks.applyTo(m.Config)
-	m.OnlyValues = !marks.present
-	return m, err
-}
-
-// Encode appends m to a message.
-func (m *ReplaceTopicConfigRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	m.Change.encodeComplete(w)
-	if !m.OnlyValues {
-		w.Field(1, func(w *wire.Writer) {
-			m.Change.Expect.encodeMarks(w)
-			m.Change.Config.encodeMarks(w)
-		})
+// Layout implements [wire.Message]. It does not validate the configs.
+func (m *ReplaceTopicConfigRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	layOutCompleteChange(&m.Change, c)
+	hasMarks := layOutOptionalMarks(c, 1, !m.OnlyValues, &m.Change.Expect, &m.Change.Config)
+	if c.Decoding() {
+		m.OnlyValues = !hasMarks
 	}
 }
 
-// DecodeReplaceTopicConfigRequest is the inverse of Encode. The config is not validated.
-func DecodeReplaceTopicConfigRequest(b []byte) (ReplaceTopicConfigRequest, error) {
-	d := newDecoder(b)
-	m := ReplaceTopicConfigRequest{Seen: d.readOffset(), Change: d.readCompleteChangeTopic()}
-	var expected, marks optionalMarks
-	err := d.readOptionalFields(func(field int, r *wire.Reader) {
-		if field == 1 {
-			expected = decodeMarks(r)
-			marks = decodeMarks(r)
-		}
-	})
-	m.Change.Expect = expected.applyTo(m.Change.Expect)
-	m.Change.Config = marks.applyTo(m.Change.Config)
-	m.OnlyValues = !marks.present
-	return m, err
+// Layout implements [wire.Message].
+func (m *RemoveBrokerRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	c.Int32(&m.Broker)
+	c.Int64(&m.Epoch)
 }
 
-// Encode appends m to a message.
-func (m *RemoveBrokerRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	w.Int32(int32(m.Broker))
-	w.Int64(int64(m.Epoch))
+// Layout implements [wire.Message].
+func (m *ReassignRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	m.ID.Layout(c)
+	layOutBrokerIDs(&m.Replicas, c)
 }
 
-// DecodeRemoveBrokerRequest is the inverse of Encode.
-func DecodeRemoveBrokerRequest(b []byte) (RemoveBrokerRequest, error) {
-	d := newDecoder(b)
-	m := RemoveBrokerRequest{Seen: d.readOffset(), Broker: d.readBrokerID(), Epoch: BrokerEpoch(d.Int64())}
-	return m, d.skipOptionalFields()
+// Layout implements [wire.Message].
+func (m *TransferRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	m.ID.Layout(c)
+	c.Int32(&m.To)
 }
 
-// Encode appends m to a message.
-func (m *ReassignRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	m.ID.Encode(w)
-	encodeBrokerIDs(w, m.Replicas)
+// Layout implements [wire.Message].
+func (m *VoterRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	c.Int32(&m.Add)
+	c.Int32(&m.Remove)
 }
 
-// DecodeReassignRequest is the inverse of Encode.
-func DecodeReassignRequest(b []byte) (ReassignRequest, error) {
-	d := newDecoder(b)
-	m := ReassignRequest{Seen: d.readOffset(), ID: DecodeID(&d.Reader), Replicas: decodeBrokerIDs(&d.Reader)}
-	return m, d.skipOptionalFields()
+// Layout implements [wire.Message].
+func (m *ElectRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	m.ID.Layout(c)
+	c.Int32(&m.To)
 }
 
-// Encode appends m to a message.
-func (m *TransferRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	m.ID.Encode(w)
-	w.Int32(int32(m.To))
-}
-
-// DecodeTransferRequest is the inverse of Encode.
-func DecodeTransferRequest(b []byte) (TransferRequest, error) {
-	d := newDecoder(b)
-	m := TransferRequest{Seen: d.readOffset(), ID: DecodeID(&d.Reader), To: d.readBrokerID()}
-	return m, d.skipOptionalFields()
-}
-
-// Encode appends m to a message.
-func (m *VoterRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	w.Int32(int32(m.Add))
-	w.Int32(int32(m.Remove))
-}
-
-// DecodeVoterRequest is the inverse of Encode.
-func DecodeVoterRequest(b []byte) (VoterRequest, error) {
-	d := newDecoder(b)
-	m := VoterRequest{Seen: d.readOffset(), Add: d.readBrokerID(), Remove: d.readBrokerID()}
-	return m, d.skipOptionalFields()
-}
-
-// Encode appends m to a message.
-func (m *ElectRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	m.ID.Encode(w)
-	w.Int32(int32(m.To))
-}
-
-// DecodeElectRequest is the inverse of Encode.
-func DecodeElectRequest(b []byte) (ElectRequest, error) {
-	d := newDecoder(b)
-	m := ElectRequest{Seen: d.readOffset(), ID: DecodeID(&d.Reader), To: d.readBrokerID()}
-	return m, d.skipOptionalFields()
-}
-
-// Encode appends m to a message. It truncates a long Text.
-func (m *ChangeResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.String(m.Text[:min(len(m.Text), maxTextLength)])
-	w.Int64(int64(m.Offset))
-	w.Int32(int32(m.Controller))
-	w.Field(1, func(w *wire.Writer) {
-		if m.Cluster != (UUID{}) {
-			w.ID(m.Cluster)
-		}
-	})
-}
-
-// DecodeChangeResponse is the inverse of Encode.
-func DecodeChangeResponse(b []byte) (ChangeResponse, error) {
-	d := newDecoder(b)
-	m := ChangeResponse{Code: d.readErrorCode(), Text: d.String(maxTextLength), Offset: d.readOffset(), Controller: d.readBrokerID()}
-	err := d.readOptionalFields(func(field int, r *wire.Reader) {
-		if field == 1 {
-			m.Cluster = r.ID()
-		}
-	})
-	return m, err
+// Layout implements [wire.Message].
+func (m *ChangeResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Text(&m.Text, maxTextLength)
+	c.Int64(&m.Offset)
+	c.Int32(&m.Controller)
+	c.Field(1, func() { c.ID(&m.Cluster) })
 }

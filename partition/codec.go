@@ -2,7 +2,6 @@ package partition
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
@@ -107,19 +106,6 @@ const (
 	typeWithChoices
 )
 
-// Decoding limits, which are far above anything that is written, and the minimum encoded sizes of
-// list elements.
-const (
-	maxTextLength        = 4 << 10
-	maxListLength        = 1 << 20
-	maxReplicaListLength = 1 << 12 // length of a replica list or of a subset such as the ISR
-	minEncodedStateSize  = 6 + 3*4 + 1 + 4
-	minEncodedBrokerSize = 4 + 8 + 1 + 1 + 16 + 16 + 1 + 1 + 1
-	minEncodedIDSize     = 16 + 4
-	minEncodedMemberSize = 4 + 8
-	minEncodedTopicSize  = 16 + 1 + 7*8 + 1 + 1 + 1
-)
-
 // EncodeRecords encodes recs as one entry of the metadata log.
 func EncodeRecords(recs []Record) []byte {
 	var w wire.Writer
@@ -142,32 +128,24 @@ func encodeRecord(w *wire.Writer, rec Record) {
 	switch r := rec.(type) {
 	case RegisterBroker:
 		w.Uint8(typeRegisterBroker)
-		r.Broker.Encode(w)
-		encodeList(w, r.Suspect, ID.Encode)
+		w.Write(r.Broker, (*Broker).layout)
+		w.Write(r.Suspect, LayOutIDs)
 	case ChangeBroker:
 		w.Uint8(typeChangeBroker)
-		w.Int32(int32(r.ID))
-		w.Int64(int64(r.Epoch))
-		w.Bool(r.Fenced)
-		w.Uint8(packBrokerStatusFlags(r.Stopping, r.Full))
+		w.Write(r, layOutBrokerChange)
 	case CreateTopic:
 		r.encode(w)
 	case ChangeTopic:
 		r.encode(w)
 	case ChangePartition:
 		w.Uint8(typeChangePartition)
-		r.ID.Encode(w)
-		r.State.Encode(w)
-		encodeList(w, r.Members, Member.Encode)
+		w.Write(r, layOutPartitionChange)
 	case DeleteTopic:
 		w.Uint8(typeDeleteTopic)
 		w.ID(r.Topic)
 	case AddPartitions:
 		w.Uint8(typeAddPartitions)
-		w.ID(r.Topic)
-		w.Int64(int64(r.Expect))
-		encodeList(w, r.Partitions, (*State).Encode)
-		encodeList(w, r.Members, Member.Encode)
+		w.Write(r, layOutAddedPartitions)
 	case SetLevel:
 		w.Uint8(typeSetLevel)
 		w.Int32(r.Level)
@@ -177,10 +155,10 @@ func encodeRecord(w *wire.Writer, rec Record) {
 		w.Int64(int64(r.Epoch))
 	case PinLeader:
 		w.Uint8(typePinLeader)
-		r.encode(w)
+		w.Write(r, layOutPin)
 	case SetResize:
 		w.Uint8(typeSetResize)
-		r.Resize.encode(w)
+		w.Write(r.Resize, layOutResize)
 	case RestoreTopic:
 		r.encode(w)
 	case FinishRestore:
@@ -188,17 +166,18 @@ func encodeRecord(w *wire.Writer, rec Record) {
 		w.String(r.Mark)
 	case SetPlacement:
 		w.Uint8(typeSetPlacement)
-		r.encode(w)
+		w.Write(r.ID, (*ID).Layout)
+		w.Write(r.Placement, layOutPlacement)
 	case SetVoterPlacement:
 		w.Uint8(typeSetVoterPlacement)
-		r.Placement.encode(w)
+		w.Write(r.Placement, layOutVoterPlacement)
 	case ConfirmDeletions:
 		w.Uint8(typeConfirmDeletions)
 		w.Int32(int32(r.Broker))
 		w.Int64(int64(r.Through))
 	case BeginOutage:
 		w.Uint8(typeBeginOutage)
-		r.Broker.Encode(w)
+		w.Write(r.Broker, (*Member).Layout)
 	case EndOutages:
 		w.Uint8(typeEndOutages)
 		w.Int32(int32(r.Leader))
@@ -211,348 +190,117 @@ func encodeRecord(w *wire.Writer, rec Record) {
 // DecodeRecords is the inverse of [EncodeRecords]. If the entry has a version or record type that
 // this release does not know, the error matches [Unsupported].
 func DecodeRecords(b []byte) ([]Record, error) {
-	d := newDecoder(b)
-	if v := d.Uint8(); d.Err() == nil && v != recordsFormatVersion {
+	r := wire.NewReader(b)
+	if v := r.Uint8(); r.Err() == nil && v != recordsFormatVersion {
 		return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata entry of version %d", v)}
 	}
-	n := d.Count(maxListLength, 1)
+	n := r.Count(maxListLength, 1)
 	recs := make([]Record, 0, min(n, 1024))
 	for range n {
-		kind := d.Uint8()
-		if d.failed() {
+		kind := r.Uint8()
+		if r.Err() != nil {
 			break
 		}
-		rec, ok := d.readRecordWithMarks(kind)
+		rec, ok := readRecordWithMarks(r, kind)
 		if !ok {
 			return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata record of type %d", kind)}
 		}
 		recs = append(recs, rec)
 	}
-	if err := d.Done(); err != nil {
+	if err := r.Done(); err != nil {
 		return nil, fmt.Errorf("metadata entry: %w", err)
 	}
 	return recs, nil
 }
 
-func (d *decoder) readRecord(kind uint8) (Record, bool) {
+func readRecord(r *wire.Reader, kind uint8) (Record, bool) {
 	switch kind {
 	case typeRegisterBroker:
-		return RegisterBroker{Broker: decodeBroker(&d.Reader), Suspect: decodeList(d, maxListLength, minEncodedIDSize, DecodeID)}, true
+		return RegisterBroker{Broker: r.Read((*Broker).layout), Suspect: r.Read(LayOutIDs)}, true
 	case typeChangeBroker:
-		r := ChangeBroker{ID: BrokerID(d.Int32()), Epoch: BrokerEpoch(d.Int64()), Fenced: d.Bool()}
-		r.Stopping, r.Full = readBrokerStatusFlags(&d.Reader)
-		return r, true
+		return r.Read(layOutBrokerChange), true
 	case typeCreateTopic, typeCreateTopicWithKeyHash:
-		d.readKeyHash(kind == typeCreateTopicWithKeyHash)
-		return CreateTopic{Topic: d.readTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)}, true
+		return CreateTopic{Topic: readBasicTopic(r, kind == typeCreateTopicWithKeyHash), Members: r.Read(layOutMembers)}, true
 	case typeChangeTopic, typeChangeTopicWithKeyHash:
-		d.readKeyHash(kind == typeChangeTopicWithKeyHash)
-		return ChangeTopic{Topic: d.ID(), Expect: d.readTopicConfig(), Config: d.readTopicConfig()}, true
+		hash := readKeyHash(r, kind == typeChangeTopicWithKeyHash)
+		rec := r.Read(layOutBasicChange)
+		rec.Expect.KeyHash, rec.Config.KeyHash = hash, hash
+		return rec, true
 	case typeCreateTopicExtended:
-		r := CreateTopic{Topic: d.readTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)}
-		d.readExtensionFields(&r.Topic.Config)
-		return r, true
+		rec := CreateTopic{Topic: r.Read(layOutBasicTopic), Members: r.Read(layOutMembers)}
+		readExtensions(r, &rec.Topic.Config)
+		return rec, true
 	case typeChangeTopicExtended:
-		r := ChangeTopic{Topic: d.ID(), Expect: d.readTopicConfig(), Config: d.readTopicConfig()}
-		d.readExtensionFields(&r.Expect, &r.Config)
-		return r, true
+		rec := r.Read(layOutBasicChange)
+		readExtensions(r, &rec.Expect, &rec.Config)
+		return rec, true
 	case typeCreateTopicComplete:
-		return CreateTopic{Topic: d.readCompleteTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)}, true
+		return CreateTopic{Topic: readCompleteTopic(r), Members: r.Read(layOutMembers)}, true
 	case typeChangeTopicComplete:
-		r := d.readCompleteChangeTopic()
-		if !r.needsCompleteEncoding() {
-			d.failMalformedf("complete topic record without a setting that needs it")
+		rec := r.Read(layOutCompleteChange)
+		if !rec.hasAdditions() {
+			r.Failf("complete topic record without a setting that needs it")
 		}
-		return r, true
+		return rec, true
 	case typeCreateTopicWithKeyHistory:
-		return CreateTopic{Topic: d.readTopicWithKeyHistory(), Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)}, true
+		return CreateTopic{Topic: readTopicWithKeyHistory(r), Members: r.Read(layOutMembers)}, true
 	case typeChangeTopicWithKeyHistory:
-		return d.readChangeTopicWithKeyHistory(), true
+		return r.Read(layOutChangeWithKeyHistory), true
 	case typeChangePartition:
-		return ChangePartition{
-			ID: DecodeID(&d.Reader), State: DecodeState(&d.Reader),
-			Members: decodeList(d, maxReplicaListLength, minEncodedMemberSize, decodeMember),
-		}, true
+		return r.Read(layOutPartitionChange), true
 	case typeDeleteTopic:
-		return DeleteTopic{Topic: d.ID()}, true
+		return DeleteTopic{Topic: r.ID()}, true
 	case typeAddPartitions:
-		return AddPartitions{
-			Topic: d.ID(), Expect: d.readInt(), Partitions: d.readPartitionStates(),
-			Members: decodeList(d, maxListLength, minEncodedMemberSize, decodeMember),
-		}, true
+		return r.Read(layOutAddedPartitions), true
 	case typeSetLevel:
-		return SetLevel{Level: d.readMetadataLevel()}, true
+		return SetLevel{Level: readMetadataLevel(r)}, true
 	case typeRemoveBroker:
-		return RemoveBroker{ID: BrokerID(d.Int32()), Epoch: BrokerEpoch(d.Int64())}, true
+		return RemoveBroker{ID: BrokerID(r.Int32()), Epoch: BrokerEpoch(r.Int64())}, true
 	case typePinLeader:
-		return decodePinLeader(&d.Reader), true
+		return r.Read(layOutPin), true
 	case typeSetResize:
-		return SetResize{Resize: decodeResize(&d.Reader)}, true
+		return SetResize{Resize: r.Read(layOutResize)}, true
 	case typeRestoreTopic, typeRestoreTopicWithKeyHistory:
-		r := d.readRestoreTopic()
-		r.Topic.Config.KeyHistory = kind == typeRestoreTopicWithKeyHistory
-		return r, true
+		rec := r.Read(layOutRestoredTopic)
+		rec.Topic.Config.KeyHistory = kind == typeRestoreTopicWithKeyHistory
+		return rec, true
 	case typeFinishRestore:
-		return FinishRestore{Mark: d.String(MaxRestoreMark)}, true
+		return FinishRestore{Mark: r.String(MaxRestoreMark)}, true
 	case typeSetPlacement:
-		return decodeSetPlacement(&d.Reader), true
+		return SetPlacement{r.Read((*ID).Layout), r.Read(layOutPlacement)}, true
 	case typeSetVoterPlacement:
-		return SetVoterPlacement{decodeVoterPlacement(&d.Reader)}, true
+		return SetVoterPlacement{r.Read(layOutVoterPlacement)}, true
 	case typeConfirmDeletions:
-		return ConfirmDeletions{BrokerID(d.Int32()), d.readOffset()}, true
+		return ConfirmDeletions{BrokerID(r.Int32()), log.Offset(r.Int64())}, true
 	case typeBeginOutage:
-		return BeginOutage{decodeMember(&d.Reader)}, true
+		return BeginOutage{r.Read((*Member).Layout)}, true
 	case typeEndOutages:
-		return EndOutages{BrokerID(d.Int32())}, true
+		return EndOutages{BrokerID(r.Int32())}, true
 	case typeChangeACLs:
-		return d.readChangeACLs(), true
+		return readChangeACLs(r), true
 	default:
 		return nil, false
 	}
 }
 
-// Encode appends id to a message.
-func (id ID) Encode(w *wire.Writer) {
-	w.ID(id.Topic)
-	w.Int32(int32(id.Partition))
+func layOutBrokerChange(r *ChangeBroker, c *wire.Codec) {
+	c.Int32(&r.ID)
+	c.Int64(&r.Epoch)
+	c.Bool(&r.Fenced)
+	c.Bits(&r.Stopping, &r.Full)
 }
 
-// DecodeID reads an [ID] from r.
-func DecodeID(r *wire.Reader) ID {
-	return ID{Topic: r.ID(), Partition: PartitionID(r.Int32())}
-}
-
-// EncodeIDs appends a list of ids to a message.
-func EncodeIDs(w *wire.Writer, ids []ID) {
-	w.Grow(len(ids) * (16 + 4))
-	encodeList(w, ids, ID.Encode)
-}
-
-// DecodeIDs reads a list of at most limit IDs from r.
-func DecodeIDs(r *wire.Reader, limit int) []ID {
-	return wire.List(r, limit, minEncodedIDSize, func() ID { return DecodeID(r) })
-}
-
-// Encode appends m to a message.
-func (m Member) Encode(w *wire.Writer) {
-	w.Int32(int32(m.ID))
-	w.Int64(int64(m.Epoch))
-}
-
-// decodeMember reads a [Member] from r.
-func decodeMember(r *wire.Reader) Member {
-	return Member{ID: BrokerID(r.Int32()), Epoch: BrokerEpoch(r.Int64())}
-}
-
-// Encode appends s to a message.
-func (s State) Encode(w *wire.Writer) {
-	for _, set := range [][]BrokerID{s.Replicas, s.Origin, s.Target, s.ISR, s.ELR, s.LastKnownELR} {
-		encodeBrokerIDs(w, set)
-	}
-	w.Int32(int32(s.Leader))
-	w.Int32(int32(s.Epoch))
-	w.Int32(int32(s.PartitionEpoch))
-	w.Bool(s.Recovering)
-	w.Int32(int32(s.LossyEpoch))
-}
-
-// DecodeState reads a [State] from r, without validating it.
-func DecodeState(r *wire.Reader) State {
-	return State{
-		Replicas:       decodeBrokerIDs(r),
-		Origin:         decodeBrokerIDs(r),
-		Target:         decodeBrokerIDs(r),
-		ISR:            decodeBrokerIDs(r),
-		ELR:            decodeBrokerIDs(r),
-		LastKnownELR:   decodeBrokerIDs(r),
-		Leader:         BrokerID(r.Int32()),
-		Epoch:          log.Epoch(r.Int32()),
-		PartitionEpoch: PartitionEpoch(r.Int32()),
-		Recovering:     r.Bool(),
-		LossyEpoch:     log.Epoch(r.Int32()),
+func layOutPartitionChange(r *ChangePartition, c *wire.Codec) {
+	r.ID.Layout(c)
+	r.State.Layout(c)
+	for m := range c.List(&r.Members, maxReplicaListLength, minEncodedMemberSize) {
+		m.Layout(c)
 	}
 }
 
-func encodeBrokerIDs(w *wire.Writer, ids []BrokerID) {
-	w.Count(len(ids))
-	for _, id := range ids {
-		w.Int32(int32(id))
-	}
-}
-
-func decodeBrokerIDs(r *wire.Reader) []BrokerID {
-	n := r.Count(maxReplicaListLength, 4)
-	if n == 0 {
-		return nil
-	}
-	ids := make([]BrokerID, n)
-	for i := range ids {
-		ids[i] = BrokerID(r.Int32())
-	}
-	return ids
-}
-
-// Encode appends b to a message.
-func (b Broker) Encode(w *wire.Writer) {
-	w.Int32(int32(b.ID))
-	w.Int64(int64(b.Epoch))
-	w.String(b.Addr)
-	w.String(b.Rack)
-	w.ID(b.Directory)
-	w.ID(b.Incarnation)
-	w.Bool(b.Fenced)
-	w.Uint8(packBrokerStatusFlags(b.Stopping, b.Full))
-	w.Bool(b.VoterOnly)
-}
-
-// decodeBroker reads a [Broker] from r.
-func decodeBroker(r *wire.Reader) Broker {
-	b := Broker{
-		ID:          BrokerID(r.Int32()),
-		Epoch:       BrokerEpoch(r.Int64()),
-		Addr:        r.String(maxTextLength),
-		Rack:        r.String(maxTextLength),
-		Directory:   r.ID(),
-		Incarnation: r.ID(),
-		Fenced:      r.Bool(),
-	}
-	b.Stopping, b.Full = readBrokerStatusFlags(r)
-	b.VoterOnly = r.Bool()
-	return b
-}
-
-const (
-	brokerFlagStopping = 1 << iota
-	brokerFlagDiskFull
-)
-
-// packBrokerStatusFlags packs a broker's Stopping and Full flags into one byte.
-func packBrokerStatusFlags(stopping, full bool) (v uint8) {
-	if stopping {
-		v |= brokerFlagStopping
-	}
-	if full {
-		v |= brokerFlagDiskFull
-	}
-	return v
-}
-
-func readBrokerStatusFlags(r *wire.Reader) (stopping, full bool) {
-	v := r.Flags(brokerFlagStopping | brokerFlagDiskFull)
-	return v&brokerFlagStopping != 0, v&brokerFlagDiskFull != 0
-}
-
-func (t Topic) encode(w *wire.Writer) {
-	w.ID(t.ID)
-	t.Config.encode(w)
-	encodeList(w, t.Partitions, (*State).Encode)
-}
-
-func (d *decoder) readTopic() Topic {
-	return Topic{ID: d.ID(), Config: d.readTopicConfig(), Partitions: d.readPartitionStates()}
-}
-
-func (d *decoder) readPartitionStates() []*State {
-	return decodeList(d, maxListLength, minEncodedStateSize, func(r *wire.Reader) *State {
-		s := DecodeState(r)
-		return &s
-	})
-}
-
-func (c TopicConfig) encode(w *wire.Writer) {
-	w.String(c.Name)
-	w.Int64(int64(c.Partitions))
-	w.Int64(int64(c.Replicas))
-	w.Int64(int64(c.MinISR))
-	w.Int64(int64(c.Retention))
-	w.Int64(c.RetentionBytes)
-	w.Int64(c.SegmentBytes)
-	w.Int64(int64(c.MaxBatchBytes))
-	w.Bool(c.Compact)
-	w.Uint8(uint8(c.Durability))
-}
-
-func (d *decoder) readTopicConfig() TopicConfig {
-	return TopicConfig{
-		Name:           d.String(maxTextLength),
-		Partitions:     d.readInt(),
-		Replicas:       d.readInt(),
-		MinISR:         d.readInt(),
-		Retention:      time.Duration(d.Int64()),
-		RetentionBytes: d.Int64(),
-		SegmentBytes:   d.Int64(),
-		MaxBatchBytes:  d.readInt(),
-		Compact:        d.Bool(),
-		Durability:     Durability(d.Uint8()),
-		KeyHash:        d.keyHash,
-	}
-}
-
-// A decoder is a wire.Reader that also records errors for invalid values.
-type decoder struct {
-	wire.Reader
-	err     error
-	keyHash KeyHash // applies to the configurations decoded next
-}
-
-func newDecoder(b []byte) *decoder { return &decoder{Reader: *wire.NewReader(b)} }
-
-func (d *decoder) failed() bool { return d.err != nil || d.Err() != nil }
-
-// failMalformedf records an error that matches wire.ErrMalformed, unless decoding has already
-// failed.
-func (d *decoder) failMalformedf(format string, args ...any) {
-	if !d.failed() {
-		d.err = fmt.Errorf("%w: %s", wire.ErrMalformed, fmt.Sprintf(format, args...))
-	}
-}
-
-// Done overrides the Reader's method to report invalid values as well.
-func (d *decoder) Done() error {
-	if d.err != nil {
-		return d.err
-	}
-	return d.Reader.Done()
-}
-
-// skipOptionalFields skips any optional fields that newer releases have added to a message, and
-// returns the first decoding error.
-func (d *decoder) skipOptionalFields() error { return d.readOptionalFields(nil) }
-
-// readOptionalFields is like skipOptionalFields, but passes each optional field to known.
-func (d *decoder) readOptionalFields(known func(field int, content *wire.Reader)) error {
-	if d.err != nil {
-		return d.err
-	}
-	return d.Reader.Rest(known)
-}
-
-// readInt decodes an int64 that must fit in an int, which has only 32 bits on some platforms.
-func (d *decoder) readInt() int {
-	v := d.Int64()
-	if int64(int(v)) != v {
-		d.failMalformedf("%d is too large", v)
-	}
-	return int(v)
-}
-
-func encodeList[T any](w *wire.Writer, list []T, encode func(T, *wire.Writer)) {
-	w.Count(len(list))
-	for _, v := range list {
-		encode(v, w)
-	}
-}
-
-// decodeList decodes a list of at most limit elements, each of at least minSize bytes. It returns
-// nil for an empty list.
-func decodeList[T any](d *decoder, limit, minSize int, decode func(*wire.Reader) T) []T {
-	n := d.Count(limit, minSize)
-	if n == 0 {
-		return nil
-	}
-	list := make([]T, n)
-	for i := range list {
-		list[i] = decode(&d.Reader)
-	}
-	return list
+func layOutAddedPartitions(r *AddPartitions, c *wire.Codec) {
+	c.ID(&r.Topic)
+	c.Int(&r.Expect)
+	layOutStates(&r.Partitions, c)
+	layOutMembers(&r.Members, c)
 }

@@ -38,81 +38,35 @@ func marksToStore(rec Record) (marks []settingSet) {
 }
 
 // readRecordWithMarks reads a record of any type, including typeWithChoices.
-func (d *decoder) readRecordWithMarks(kind uint8) (rec Record, known bool) {
+func readRecordWithMarks(r *wire.Reader, kind uint8) (rec Record, known bool) {
 	if kind != typeWithChoices {
-		rec, known = d.readRecord(kind)
+		rec, known = readRecord(r, kind)
 		return mapTopicConfigs(rec, TopicConfig.WithoutChoices), known
 	}
-	rec, _ = d.readRecord(d.Uint8())
-	rec = mapTopicConfigs(rec, d.readStoredMarks)
+	rec, _ = readRecord(r, r.Uint8())
+	rec = mapTopicConfigs(rec, func(c TopicConfig) TopicConfig { return readStoredMarks(r, c) })
 	if marksToStore(rec) == nil {
-		d.failMalformedf("record of level %d without a topic that has choices", LevelOfChoices)
+		r.Failf("record of level %d without a topic that has choices", LevelOfChoices)
 	}
 	return rec, true
 }
 
 // readStoredMarks rejects the mark of a zero setting, because each topic has exactly one encoding.
-func (d *decoder) readStoredMarks(c TopicConfig) TopicConfig {
-	marks := settingSet(d.Flags(uint8(allSettings)))
+func readStoredMarks(r *wire.Reader, c TopicConfig) TopicConfig {
+	marks := settingSet(r.Flags(uint8(allSettings)))
 	c = c.withMarks(marks)
 	if c.markedSettings() != marks {
-		d.failMalformedf("a setting of zero is marked as a default")
+		r.Failf("a setting of zero is marked as a default")
 	}
 	return c
 }
 
 // readSnapshotMarks reads a snapshot record with the marks of the last topic.
-func (d *decoder) readSnapshotMarks(topics []Topic) {
+func readSnapshotMarks(r *wire.Reader, topics []Topic) {
 	if len(topics) == 0 {
-		d.failMalformedf("defaults without a topic")
+		r.Failf("defaults without a topic")
 		return
 	}
 	c := &topics[len(topics)-1].Config
-	*c = d.readStoredMarks(*c)
-}
-
-func (c TopicConfig) encodeMarks(w *wire.Writer) { w.Uint8(uint8(c.markedSettings())) }
-
-// encodeMarksIfChosen writes the marks, if c has choices, as an optional field of a request.
-func (c TopicConfig) encodeMarksIfChosen(w *wire.Writer) {
-	if c.hasChoices() {
-		c.encodeMarks(w)
-	}
-}
-
-// optionalMarks holds an optional field until all values of its configuration have been decoded.
-type optionalMarks struct {
-	set     settingSet
-	present bool
-}
-
-func decodeMarks(r *wire.Reader) optionalMarks {
-	return optionalMarks{set: settingSet(r.Uint8()), present: true}
-}
-
-func (m optionalMarks) applyTo(c TopicConfig) TopicConfig {
-	if !m.present {
-		return c.WithoutChoices()
-	}
-	return c.withMarks(m.set)
-}
-
-// encodeTopicMarks writes the index and the marks of each topic of an image that has choices.
-func encodeTopicMarks(w *wire.Writer, topics []Topic) {
-	for i, t := range topics {
-		if t.Config.hasChoices() {
-			w.Int32(int32(i))
-			t.Config.encodeMarks(w)
-		}
-	}
-}
-
-// decodeTopicMarks returns the marks by the index of their topic.
-func decodeTopicMarks(r *wire.Reader) map[int]optionalMarks {
-	marks := make(map[int]optionalMarks)
-	for r.Left() > 0 && r.Err() == nil {
-		i := int(r.Int32())
-		marks[i] = decodeMarks(r)
-	}
-	return marks
+	*c = readStoredMarks(r, *c)
 }

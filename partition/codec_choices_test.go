@@ -68,26 +68,26 @@ func TestChoicesAreAnOptionalFieldOfMessages(t *testing.T) {
 	byValue := topicWithMarks(allSettings).Config
 	for marks := range allSettings {
 		c := topicWithMarks(marks).Config
-		requireOptionalField(t, DecodeCreateTopicRequest, CreateTopicRequest{Config: byValue}, CreateTopicRequest{Config: c})
-		requireOptionalField(t, DecodeRestoreTopicRequest, RestoreTopicRequest{Config: byValue}, RestoreTopicRequest{Config: c})
-		requireOptionalField(t, DecodeImage, Image{Topics: []Topic{{Config: byValue}, {Config: byValue}}}, Image{Topics: []Topic{{Config: byValue}, {Config: c}}})
+		requireOptionalField(t, wire.Decode[CreateTopicRequest], CreateTopicRequest{Config: byValue}, CreateTopicRequest{Config: c})
+		requireOptionalField(t, wire.Decode[RestoreTopicRequest], RestoreTopicRequest{Config: byValue}, RestoreTopicRequest{Config: c})
+		requireOptionalField(t, wire.Decode[Image], Image{Topics: []Topic{{Config: byValue}, {Config: byValue}}}, Image{Topics: []Topic{{Config: byValue}, {Config: c}}})
 
 		older := ReplaceTopicConfigRequest{Change: ChangeTopic{Expect: byValue, Config: byValue}, OnlyValues: true}
-		requireOptionalField(t, DecodeReplaceTopicConfigRequest, older, older)
-		requireOptionalField(t, DecodeReplaceTopicConfigRequest, older, ReplaceTopicConfigRequest{Change: ChangeTopic{Expect: byValue, Config: c}})
+		requireOptionalField(t, wire.Decode[ReplaceTopicConfigRequest], older, older)
+		requireOptionalField(t, wire.Decode[ReplaceTopicConfigRequest], older, ReplaceTopicConfigRequest{Change: ChangeTopic{Expect: byValue, Config: c}})
 	}
 	values := TopicConfig{Retention: week}
 	older := AlterTopicRequest{Config: values.WithoutChoices(), OnlyValues: true}
-	requireOptionalField(t, DecodeAlterTopicRequest, older, older)
-	requireOptionalField(t, DecodeAlterTopicRequest, older, AlterTopicRequest{Config: values})
+	requireOptionalField(t, wire.Decode[AlterTopicRequest], older, older)
+	requireOptionalField(t, wire.Decode[AlterTopicRequest], older, AlterTopicRequest{Config: values})
 }
 
 func TestCountHeldMessagesStayCompatible(t *testing.T) {
 	req := CountHeldRequest{ID: ID{Topic: UUID{1}, Partition: 2}, Limits: Limits{3, 4, 5}}
-	requireOptionalField(t, DecodeCountHeldRequest, req, req)
+	requireOptionalField(t, wire.Decode[CountHeldRequest], req, req)
 	resp := CountHeldResponse{Code: NotLeader, Problem: "a", Records: 6, Group: "b"}
-	requireOptionalField(t, DecodeCountHeldResponse, resp, resp)
+	requireOptionalField(t, wire.Decode[CountHeldResponse], resp, resp)
 	wiretest.StayCompatible(t, "testdata/golden/count-held.txt",
-		wiretest.Of("CountHeldRequest", req, DecodeCountHeldRequest),
-		wiretest.Of("CountHeldResponse", resp, DecodeCountHeldResponse))
+		wiretest.Of("CountHeldRequest", req),
+		wiretest.Of("CountHeldResponse", resp))
 }

@@ -37,15 +37,15 @@ func TestSnapshotPreservesKeyHash(t *testing.T) {
 func TestImageAndCreateTopicRequestPreserveKeyHash(t *testing.T) {
 	im := Image{Cluster: UUID{1}, Topics: []Topic{topicWithKeyHash(XXHash64), topicWithKeyHash(Murmur2)}}
 	var w, create wire.Writer
-	im.Encode(&w)
-	got, err := DecodeImage(w.Bytes())
+	im.Layout(w.Codec())
+	got, err := wire.Decode[Image](w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, im, got)
 	require.Equal(t, "02"+"05"+"00000001"+"01", hex.EncodeToString(w.Bytes()[len(w.Bytes())-7:]), "an optional field")
 
 	req := CreateTopicRequest{Config: topicWithKeyHash(Murmur2).Config}
-	req.Encode(&create)
-	made, err := DecodeCreateTopicRequest(create.Bytes())
+	req.Layout(create.Codec())
+	made, err := wire.Decode[CreateTopicRequest](create.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, req, made)
 }
@@ -53,16 +53,16 @@ func TestImageAndCreateTopicRequestPreserveKeyHash(t *testing.T) {
 // A controller of 0.9.0 reads field 1 with the value 0 as XXHash64, and skips field 6.
 func TestCreateTopicRequestSeparatesUnspecifiedHashFromXXHash64(t *testing.T) {
 	var released wire.Writer
-	TopicConfig{Name: "a"}.encode(&released)
+	released.Write(TopicConfig{Name: "a"}, layOutBasicSettings)
 	for fields, req := range map[string]CreateTopicRequest{
 		"":       {Config: TopicConfig{Name: "a"}},
 		"010100": {Config: TopicConfig{Name: "a", KeyHash: XXHash64}.WithoutChoices()},
 		"060101": {Config: TopicConfig{Name: "a"}, ChooseKeyHash: true},
 	} {
 		var w wire.Writer
-		req.Encode(&w)
+		req.Layout(w.Codec())
 		require.Equal(t, hex.EncodeToString(released.Bytes())+fields, hex.EncodeToString(w.Bytes()))
-		decoded, err := DecodeCreateTopicRequest(w.Bytes())
+		decoded, err := wire.Decode[CreateTopicRequest](w.Bytes())
 		require.NoError(t, err)
 		require.Equal(t, req, decoded)
 		require.EqualValues(t, 1, req.Config.Level())
@@ -77,8 +77,6 @@ func TestUnknownKeyHashIsRejected(t *testing.T) {
 		_, err := DecodeRecords(good)
 		require.ErrorIs(t, err, want, "hash %d", hash)
 	}
-	decodeTopicKeyHashes(wire.NewReader([]byte{0, 0, 0, 1}), []Topic{{}, {}})
-	decodeTopicKeyHashes(wire.NewReader([]byte{0xff, 0, 0, 1, 1, 0, 0, 0, 9, 1}), []Topic{{}, {}})
 	config := TopicConfig{Name: "a", KeyHash: 9}.WithDefaults(1, false)
 	require.ErrorContains(t, config.Validate(), "KeyHash has no value 9")
 }

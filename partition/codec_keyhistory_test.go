@@ -54,12 +54,12 @@ func TestKeyHistoryEncodingMatchesGoldenFile(t *testing.T) {
 // without, so that an earlier release can read it.
 func requireOptionalField[T any, P interface {
 	*T
-	Encode(*wire.Writer)
+	Layout(c *wire.Codec)
 }](t *testing.T, decode func([]byte) (T, error), without, with T) {
 	t.Helper()
 	var short, long wire.Writer
-	P(&without).Encode(&short)
-	P(&with).Encode(&long)
+	P(&without).Layout(short.Codec())
+	P(&with).Layout(long.Codec())
 	got, err := decode(long.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, with, got)
@@ -68,13 +68,13 @@ func requireOptionalField[T any, P interface {
 
 func TestKeyHistoryIsAnOptionalFieldOfMessages(t *testing.T) {
 	off, on := TopicConfig{Name: "a", LogAppendTime: true}, TopicConfig{Name: "a", LogAppendTime: true, KeyHistory: true}
-	requireOptionalField(t, DecodeCreateTopicRequest, CreateTopicRequest{Config: off}, CreateTopicRequest{Config: on})
-	requireOptionalField(t, DecodeAlterTopicRequest, AlterTopicRequest{Config: off, OnlyValues: true}, AlterTopicRequest{Config: on})
+	requireOptionalField(t, wire.Decode[CreateTopicRequest], CreateTopicRequest{Config: off}, CreateTopicRequest{Config: on})
+	requireOptionalField(t, wire.Decode[AlterTopicRequest], AlterTopicRequest{Config: off, OnlyValues: true}, AlterTopicRequest{Config: on})
 	existing := TopicConfig{KeyHash: XXHash64}.WithoutChoices() // the following messages describe such topics
 	off = off.WithKeyHashOf(existing)
 	on = on.WithKeyHashOf(existing)
-	requireOptionalField(t, DecodeRestoreTopicRequest, RestoreTopicRequest{Config: off}, RestoreTopicRequest{Config: on})
-	requireOptionalField(t, DecodeImage, Image{Topics: []Topic{{Config: off}, {Config: off}}}, Image{Topics: []Topic{{Config: off}, {Config: on}}})
+	requireOptionalField(t, wire.Decode[RestoreTopicRequest], RestoreTopicRequest{Config: off}, RestoreTopicRequest{Config: on})
+	requireOptionalField(t, wire.Decode[Image], Image{Topics: []Topic{{Config: off}, {Config: off}}}, Image{Topics: []Topic{{Config: off}, {Config: on}}})
 }
 
 func TestKeyHistoryLiftsOnlyDefaultRetentionLimits(t *testing.T) {

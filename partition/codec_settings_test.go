@@ -63,8 +63,8 @@ func TestEachAdditionSurvivesSnapshotAndImage(t *testing.T) {
 		require.Equal(t, topics, decoded.Topics())
 
 		var w wire.Writer
-		new(table.Image(UUID{}, NoBroker, nil)).Encode(&w)
-		image, err := DecodeImage(w.Bytes())
+		new(table.Image(UUID{}, NoBroker, nil)).Layout(w.Codec())
+		image, err := wire.Decode[Image](w.Bytes())
 		require.NoError(t, err)
 		require.Equal(t, topics, image.Topics)
 	}
@@ -72,24 +72,24 @@ func TestEachAdditionSurvivesSnapshotAndImage(t *testing.T) {
 
 func TestTopicRequestsCarryAllSettings(t *testing.T) {
 	topic := topicWithAllSettings()
-	encode := func(m interface{ Encode(*wire.Writer) }) []byte {
+	encode := func(m interface{ Layout(c *wire.Codec) }) []byte {
 		var w wire.Writer
-		m.Encode(&w)
+		m.Layout(w.Codec())
 		return w.Bytes()
 	}
 	create := CreateTopicRequest{Config: topic.Config, KafkaConfigs: topic.KafkaConfigs}
-	gotCreate, err := DecodeCreateTopicRequest(encode(&create))
+	gotCreate, err := wire.Decode[CreateTopicRequest](encode(&create))
 	require.NoError(t, err)
 	require.Equal(t, create, gotCreate)
 
 	alter := AlterTopicRequest{Config: TopicConfig{LogAppendTime: true, MaxTimestampAge: 1, MaxTimestampAhead: 2}}
-	gotAlter, err := DecodeAlterTopicRequest(encode(&alter))
+	gotAlter, err := wire.Decode[AlterTopicRequest](encode(&alter))
 	require.NoError(t, err)
 	require.Equal(t, alter, gotAlter)
 
 	replace := ReplaceTopicConfigRequest{Seen: 7, Change: ChangeTopic{Topic: topic.ID, Config: topic.Config, ExpectKafkaConfigs: "a", KafkaConfigs: "b"}}
 	replace.Change.Expect.KeyHash = XXHash64
-	gotReplace, err := DecodeReplaceTopicConfigRequest(encode(&replace))
+	gotReplace, err := wire.Decode[ReplaceTopicConfigRequest](encode(&replace))
 	require.NoError(t, err)
 	require.Equal(t, replace, gotReplace)
 }

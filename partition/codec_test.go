@@ -105,12 +105,12 @@ type messageCodec struct {
 
 func codecOf[T any, P interface {
 	*T
-	Encode(*wire.Writer)
+	Layout(c *wire.Codec)
 }](sample T, decode func([]byte) (T, error)) messageCodec {
 	return messageCodec{
 		name:   reflect.TypeFor[T]().Name(),
 		sample: &sample,
-		encode: func(m any, w *wire.Writer) { P(m.(*T)).Encode(w) },
+		encode: func(m any, w *wire.Writer) { P(m.(*T)).Layout(w.Codec()) },
 		decode: func(b []byte) (any, error) {
 			m, err := decode(b)
 			return &m, err
@@ -124,50 +124,50 @@ func allMessageCodecs() []messageCodec {
 	requested := create.Config
 	requested.KeyHash = 0
 	return []messageCodec{
-		codecOf(ProduceRequest{ID: id, Epoch: -1, Acks: AcksNone, TimeoutMs: 3}, DecodeProduceRequest),
-		codecOf(ProduceResponse{Code: NotLeader, First: 1, Epoch: 2, Leader: 3}, DecodeProduceResponse),
-		codecOf(ProduceIfRequest{ExpectedEnd: 4, ProduceRequest: ProduceRequest{ID: id, Epoch: 2, TimeoutMs: 3}}, DecodeProduceIfRequest),
-		codecOf(ProduceIfResponse{Outcome: AppendAhead, End: 5, ProduceResponse: ProduceResponse{First: 1, Epoch: 4, Leader: 3}}, DecodeProduceIfResponse),
+		codecOf(ProduceRequest{ID: id, Epoch: -1, Acks: AcksNone, TimeoutMs: 3}, wire.Decode[ProduceRequest]),
+		codecOf(ProduceResponse{Code: NotLeader, First: 1, Epoch: 2, Leader: 3}, wire.Decode[ProduceResponse]),
+		codecOf(ProduceIfRequest{ExpectedEnd: 4, ProduceRequest: ProduceRequest{ID: id, Epoch: 2, TimeoutMs: 3}}, wire.Decode[ProduceIfRequest]),
+		codecOf(ProduceIfResponse{Outcome: AppendAhead, End: 5, ProduceResponse: ProduceResponse{First: 1, Epoch: 4, Leader: 3}}, wire.Decode[ProduceIfResponse]),
 		codecOf(ReadRequest{MaxWaitMs: 1, MinBytes: 2, MaxBytes: 3, Partitions: []ReadPartition{
 			{ID: id, Epoch: -1, From: 4, MaxBytes: 5}, {ID: ID{ridesTopicID, 6}, Epoch: 7, From: 8, MaxBytes: 9},
-		}}, DecodeReadRequest),
+		}}, wire.Decode[ReadRequest]),
 		codecOf(ReadResponse{Partitions: []ReadAnswer{
 			{Code: OutOfRange, HighWatermark: 1, Start: 2, Epoch: 3, Leader: 4}, {HighWatermark: 5},
-		}}, DecodeReadResponse),
+		}}, wire.Decode[ReadResponse]),
 		codecOf(SessionRequest{Session: 1, Epoch: 2, MaxWaitMs: 3, MaxBytes: 4, Partitions: []ReadPartition{
 			{ID: id, Epoch: -1, From: 5, MaxBytes: 6},
-		}, Forgotten: []ID{{ridesTopicID, 7}}}, DecodeSessionRequest),
+		}, Forgotten: []ID{{ridesTopicID, 7}}}, wire.Decode[SessionRequest]),
 		codecOf(SessionResponse{Session: 1, Lost: true, Partitions: []SessionAnswer{
 			{id, ReadAnswer{Code: OutOfRange, HighWatermark: 2, Start: 3, Epoch: 4, Leader: 5}},
-		}}, DecodeSessionResponse),
-		codecOf(InfoRequest{ID: id}, DecodeInfoRequest),
-		codecOf(FindTimeRequest{ID: id, Time: -5}, DecodeFindTimeRequest),
-		codecOf(FindMaxTimeRequest{ID: id}, DecodeFindMaxTimeRequest),
-		codecOf(FindTimeResponse{Code: NotAvailable, Epoch: 3, Leader: 2, Found: true, Offset: 7}, DecodeFindTimeResponse),
-		codecOf(DeleteBeforeRequest{ID: id, Before: -1}, DecodeDeleteBeforeRequest),
-		codecOf(DeleteBeforeResponse{Code: OutOfRange, Epoch: 3, Leader: 2, Start: 7}, DecodeDeleteBeforeResponse),
-		codecOf(InfoResponse{Code: NotAvailable, Epoch: 1, Leader: 2, Start: 3, HighWatermark: 4, End: 5, Followers: []FollowerAnswer{{6, -1}}, Damage: "a bit"}, DecodeInfoResponse),
-		codecOf(MetadataRequest{After: -1, Controller: 3, MaxWaitMs: 2, Cluster: UUID{15: 4}}, DecodeMetadataRequest),
+		}}, wire.Decode[SessionResponse]),
+		codecOf(InfoRequest{ID: id}, wire.Decode[InfoRequest]),
+		codecOf(FindTimeRequest{ID: id, Time: -5}, wire.Decode[FindTimeRequest]),
+		codecOf(FindMaxTimeRequest{ID: id}, wire.Decode[FindMaxTimeRequest]),
+		codecOf(FindTimeResponse{Code: NotAvailable, Epoch: 3, Leader: 2, Found: true, Offset: 7}, wire.Decode[FindTimeResponse]),
+		codecOf(DeleteBeforeRequest{ID: id, Before: -1}, wire.Decode[DeleteBeforeRequest]),
+		codecOf(DeleteBeforeResponse{Code: OutOfRange, Epoch: 3, Leader: 2, Start: 7}, wire.Decode[DeleteBeforeResponse]),
+		codecOf(InfoResponse{Code: NotAvailable, Epoch: 1, Leader: 2, Start: 3, HighWatermark: 4, End: 5, Followers: []FollowerAnswer{{6, -1}}, Damage: "a bit"}, wire.Decode[InfoResponse]),
+		codecOf(MetadataRequest{After: -1, Controller: 3, MaxWaitMs: 2, Cluster: UUID{15: 4}}, wire.Decode[MetadataRequest]),
 		codecOf(Image{
 			Cluster: UUID{1}, Offset: 2, Controller: 3, Voters: ids(4, 5),
 			Brokers: []Broker{{ID: 6, Addr: "x"}, {ID: 7, Fenced: true}}, Topics: []Topic{create},
-		}, DecodeImage),
-		codecOf(CreateTopicRequest{Config: requested.WithoutChoices()}, DecodeCreateTopicRequest),
-		codecOf(CreateTopicResponse{Code: InvalidTopic, Text: "no", Topic: ridesTopicID, Offset: 1, Controller: 2}, DecodeCreateTopicResponse),
-		codecOf(DeleteTopicRequest{Seen: 1, Name: "a", Topic: ridesTopicID}, DecodeDeleteTopicRequest),
-		codecOf(AddPartitionsRequest{Seen: 1, Topic: ridesTopicID, Total: 2}, DecodeAddPartitionsRequest),
-		codecOf(AlterTopicRequest{Seen: 1, Topic: ridesTopicID, Config: requested.WithoutChoices(), OnlyValues: true}, DecodeAlterTopicRequest),
-		codecOf(ReassignRequest{Seen: 1, ID: id, Replicas: ids(2, 3)}, DecodeReassignRequest),
-		codecOf(TransferRequest{Seen: 1, ID: id, To: 2}, DecodeTransferRequest),
-		codecOf(VoterRequest{Seen: 1, Add: 2, Remove: 3}, DecodeVoterRequest),
-		codecOf(RemoveBrokerRequest{Seen: 1, Broker: 2, Epoch: 3}, DecodeRemoveBrokerRequest),
-		codecOf(ElectRequest{Seen: 1, ID: id, To: 2}, DecodeElectRequest),
-		codecOf(ChangeResponse{Code: InvalidReplicas, Text: "no", Offset: 1, Controller: 2}, DecodeChangeResponse),
-		codecOf(ResizeRequest{Seen: 1, Brokers: ids(2), Drain: 3, Cancel: true, BytesPerSecond: 4, ValidateOnly: true}, DecodeResizeRequest),
-		codecOf(RestoreTopicRequest{Config: create.Config, KafkaConfigs: "k", FormerlyCompacted: true, Topic: ridesTopicID, Mark: "m"}, DecodeRestoreTopicRequest),
-		codecOf(FinishRestoreRequest{Seen: 1, Mark: "m"}, DecodeFinishRestoreRequest),
-		codecOf(LoadRequest{ID: id, Mark: "m", Follows: 1, End: 2, Start: 3}, DecodeLoadRequest),
-		codecOf(LoadResponse{Code: NotRestoring, Text: "no", End: 1}, DecodeLoadResponse),
+		}, wire.Decode[Image]),
+		codecOf(CreateTopicRequest{Config: requested.WithoutChoices()}, wire.Decode[CreateTopicRequest]),
+		codecOf(CreateTopicResponse{Code: InvalidTopic, Text: "no", Topic: ridesTopicID, Offset: 1, Controller: 2}, wire.Decode[CreateTopicResponse]),
+		codecOf(DeleteTopicRequest{Seen: 1, Name: "a", Topic: ridesTopicID}, wire.Decode[DeleteTopicRequest]),
+		codecOf(AddPartitionsRequest{Seen: 1, Topic: ridesTopicID, Total: 2}, wire.Decode[AddPartitionsRequest]),
+		codecOf(AlterTopicRequest{Seen: 1, Topic: ridesTopicID, Config: requested.WithoutChoices(), OnlyValues: true}, wire.Decode[AlterTopicRequest]),
+		codecOf(ReassignRequest{Seen: 1, ID: id, Replicas: ids(2, 3)}, wire.Decode[ReassignRequest]),
+		codecOf(TransferRequest{Seen: 1, ID: id, To: 2}, wire.Decode[TransferRequest]),
+		codecOf(VoterRequest{Seen: 1, Add: 2, Remove: 3}, wire.Decode[VoterRequest]),
+		codecOf(RemoveBrokerRequest{Seen: 1, Broker: 2, Epoch: 3}, wire.Decode[RemoveBrokerRequest]),
+		codecOf(ElectRequest{Seen: 1, ID: id, To: 2}, wire.Decode[ElectRequest]),
+		codecOf(ChangeResponse{Code: InvalidReplicas, Text: "no", Offset: 1, Controller: 2}, wire.Decode[ChangeResponse]),
+		codecOf(ResizeRequest{Seen: 1, Brokers: ids(2), Drain: 3, Cancel: true, BytesPerSecond: 4, ValidateOnly: true}, wire.Decode[ResizeRequest]),
+		codecOf(RestoreTopicRequest{Config: create.Config, KafkaConfigs: "k", FormerlyCompacted: true, Topic: ridesTopicID, Mark: "m"}, wire.Decode[RestoreTopicRequest]),
+		codecOf(FinishRestoreRequest{Seen: 1, Mark: "m"}, wire.Decode[FinishRestoreRequest]),
+		codecOf(LoadRequest{ID: id, Mark: "m", Follows: 1, End: 2, Start: 3}, wire.Decode[LoadRequest]),
+		codecOf(LoadResponse{Code: NotRestoring, Text: "no", End: 1}, wire.Decode[LoadResponse]),
 	}
 }
 
@@ -175,10 +175,10 @@ func allMessageCodecs() []messageCodec {
 // be able to set Built.
 func TestRemoteProduceRequestCannotSkipBatchValidation(t *testing.T) {
 	var w, plain wire.Writer
-	(&ProduceRequest{Built: 100}).Encode(&w)
-	(&ProduceRequest{}).Encode(&plain)
+	(&ProduceRequest{Built: 100}).Layout(w.Codec())
+	(&ProduceRequest{}).Layout(plain.Codec())
 	require.Equal(t, plain.Bytes(), w.Bytes())
-	got, err := DecodeProduceRequest(w.Bytes())
+	got, err := wire.Decode[ProduceRequest](w.Bytes())
 	require.NoError(t, err)
 	require.Zero(t, got.Built)
 }
@@ -205,16 +205,16 @@ func TestMessagesSurviveEncodeAndDecode(t *testing.T) {
 func TestDecodeProduceRequestRejectsUnknownAcks(t *testing.T) {
 	for _, acks := range []Acks{AcksAll - 1, AcksNone + 1} {
 		var w wire.Writer
-		(&ProduceRequest{Acks: acks}).Encode(&w)
-		_, err := DecodeProduceRequest(w.Bytes())
+		(&ProduceRequest{Acks: acks}).Layout(w.Codec())
+		_, err := wire.Decode[ProduceRequest](w.Bytes())
 		require.ErrorIs(t, err, wire.ErrMalformed)
 	}
 }
 
 func TestEncodeTruncatesLongErrorText(t *testing.T) {
 	var w wire.Writer
-	(&CreateTopicResponse{Text: strings.Repeat("x", 1<<20)}).Encode(&w)
-	m, err := DecodeCreateTopicResponse(w.Bytes())
+	(&CreateTopicResponse{Text: strings.Repeat("x", 1<<20)}).Layout(w.Codec())
+	m, err := wire.Decode[CreateTopicResponse](w.Bytes())
 	require.NoError(t, err)
 	require.Len(t, m.Text, maxTextLength)
 }
@@ -282,8 +282,8 @@ func TestBrokerStatusFlagsEncodeInOneByte(t *testing.T) {
 
 		var w wire.Writer
 		broker := Broker{ID: 1, Stopping: r.Stopping, Full: r.Full, VoterOnly: true}
-		broker.Encode(&w)
-		require.Equal(t, broker, decodeBroker(wire.NewReader(w.Bytes())))
+		broker.layout(w.Codec())
+		require.Equal(t, broker, wire.NewReader(w.Bytes()).Read((*Broker).layout))
 	}
 	b := EncodeRecords([]Record{ChangeBroker{ID: 1}})
 	b[len(b)-1] = 4

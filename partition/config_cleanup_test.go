@@ -50,23 +50,23 @@ func TestSnapshotDoesNotMixUpSettingsOfAdjacentTopics(t *testing.T) {
 }
 
 func TestMessagesPreserveTopicCleanupSettings(t *testing.T) {
-	encode := func(m interface{ Encode(*wire.Writer) }) []byte {
+	encode := func(m interface{ Layout(c *wire.Codec) }) []byte {
 		var w wire.Writer
-		m.Encode(&w)
+		m.Layout(w.Codec())
 		return w.Bytes()
 	}
 	im := Image{Topics: []Topic{topicWithKeyHash(XXHash64), topicWithCleanupSettings()}}
-	gotImage, err := DecodeImage(encode(&im))
+	gotImage, err := wire.Decode[Image](encode(&im))
 	require.NoError(t, err)
 	require.Equal(t, im, gotImage)
 
 	create := CreateTopicRequest{Config: topicWithCleanupSettings().Config}
-	gotCreate, err := DecodeCreateTopicRequest(encode(&create))
+	gotCreate, err := wire.Decode[CreateTopicRequest](encode(&create))
 	require.NoError(t, err)
 	require.Equal(t, create, gotCreate)
 
 	alter := AlterTopicRequest{Config: TopicConfig{TombstoneRetention: -1}}
-	gotAlter, err := DecodeAlterTopicRequest(encode(&alter))
+	gotAlter, err := wire.Decode[AlterTopicRequest](encode(&alter))
 	require.NoError(t, err)
 	require.Equal(t, alter, gotAlter)
 }

@@ -1,8 +1,6 @@
 package partition
 
 import (
-	"time"
-
 	"github.com/samsalog/samsa/internal/base/wire"
 )
 
@@ -20,33 +18,18 @@ type CountHeldResponse struct {
 	Group   string // the one that is furthest behind; empty if the client may not describe it
 }
 
-// Encode appends m to a message.
-func (m *CountHeldRequest) Encode(w *wire.Writer) {
-	m.ID.Encode(w)
-	w.Int64(int64(m.Limits.Retention))
-	w.Int64(m.Limits.RetentionBytes)
-	w.Int64(int64(m.Limits.TombstoneRetention))
+// Layout implements [wire.Message].
+func (m *CountHeldRequest) Layout(c *wire.Codec) {
+	m.ID.Layout(c)
+	c.Int64(&m.Limits.Retention)
+	c.Int64(&m.Limits.RetentionBytes)
+	c.Int64(&m.Limits.TombstoneRetention)
 }
 
-// DecodeCountHeldRequest is the inverse of Encode.
-func DecodeCountHeldRequest(b []byte) (CountHeldRequest, error) {
-	d := newDecoder(b)
-	m := CountHeldRequest{ID: DecodeID(&d.Reader)}
-	m.Limits = Limits{Retention: time.Duration(d.Int64()), RetentionBytes: d.Int64(), TombstoneRetention: time.Duration(d.Int64())}
-	return m, d.skipOptionalFields()
-}
-
-// Encode appends m to a message. It truncates a long Problem.
-func (m *CountHeldResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.String(m.Problem[:min(len(m.Problem), maxTextLength)])
-	w.Int64(m.Records)
-	w.String(m.Group)
-}
-
-// DecodeCountHeldResponse is the inverse of Encode.
-func DecodeCountHeldResponse(b []byte) (CountHeldResponse, error) {
-	d := newDecoder(b)
-	m := CountHeldResponse{Code: d.readErrorCode(), Problem: d.String(maxTextLength), Records: d.Int64(), Group: d.String(len(b))}
-	return m, d.skipOptionalFields()
+// Layout implements [wire.Message].
+func (m *CountHeldResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Text(&m.Problem, maxTextLength)
+	c.Int64(&m.Records)
+	c.String(&m.Group, wire.NoLimit)
 }

@@ -55,11 +55,11 @@ func (t *Table) encodeCreationOffsets(w *wire.Writer) {
 }
 
 // readCreationOffsets decodes the fields of a snapshotTypeCreationOffsets record into b.
-func (d *decoder) readCreationOffsets(b partitionCreationOffsets) {
-	id := UUID(d.ID())
-	at := wire.List(&d.Reader, maxListLength, 8, func() log.Offset { return log.Offset(d.Int64()) })
+func readCreationOffsets(r *wire.Reader, b partitionCreationOffsets) {
+	id := UUID(r.ID())
+	at := wire.List(r, maxListLength, 8, func() log.Offset { return log.Offset(r.Int64()) })
 	if b[id] != nil {
-		d.failMalformedf("births of topic %s are there twice", id)
+		r.Failf("births of topic %s are there twice", id)
 	}
 	b[id] = at
 }

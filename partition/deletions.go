@@ -94,16 +94,19 @@ func (t *Table) encodeDeletionBacklogs(w *wire.Writer) {
 		w.Uint8(snapshotTypeDeletionBacklog)
 		w.Int32(int32(broker))
 		w.Int64(int64(backlog.fencedAt))
-		encodeList(w, backlog.deletions, func(d deletion, w *wire.Writer) {
-			w.ID(d.topic)
-			w.Int64(int64(d.offset))
-		})
+		w.Write(backlog.deletions, layOutDeletions)
 	}
 }
 
 // readDeletionBacklog decodes the fields of one such record into backlogs.
-func (d *decoder) readDeletionBacklog(backlogs map[BrokerID]deletionBacklog) {
-	broker, fencedAt := BrokerID(d.Int32()), d.readOffset()
-	deletions := wire.List(&d.Reader, maxListLength, 16+8, func() deletion { return deletion{d.ID(), d.readOffset()} })
-	backlogs[broker] = deletionBacklog{deletions, fencedAt}
+func readDeletionBacklog(r *wire.Reader, backlogs map[BrokerID]deletionBacklog) {
+	broker, fencedAt := BrokerID(r.Int32()), log.Offset(r.Int64())
+	backlogs[broker] = deletionBacklog{r.Read(layOutDeletions), fencedAt}
+}
+
+func layOutDeletions(all *[]deletion, c *wire.Codec) {
+	for item := range c.List(all, maxListLength, 16+8) {
+		c.ID(&item.topic)
+		c.Int64(&item.offset)
+	}
 }

@@ -117,7 +117,5 @@ func Restore(im Image) (*Table, error) {
 // hash.
 func (t *Table) Hash() uint64 {
 	im := t.Image(UUID{}, NoBroker, nil)
-	var w wire.Writer
-	im.Encode(&w)
-	return xxhash.Sum64(w.Bytes())
+	return xxhash.Sum64(wire.Encode(&im))
 }

@@ -94,16 +94,16 @@ func (t *Table) updateOutage(id ID, s, next *State) {
 func (t *Table) encodeOutages(w *wire.Writer) {
 	for _, id := range slices.SortedFunc(maps.Keys(t.outages), ID.Compare) {
 		w.Uint8(snapshotTypeOutage)
-		id.Encode(w)
-		encodeBrokerIDs(w, t.outages[id].replicas)
+		w.Write(id, (*ID).Layout)
+		w.Write(t.outages[id].replicas, layOutBrokerIDs)
 		w.Int32(int32(t.outages[id].readmitted))
 	}
 }
 
 // readOutage decodes the fields of one such record into outages.
-func (d *decoder) readOutage(outages map[ID]outage) {
-	id := DecodeID(&d.Reader)
-	outages[id] = outage{decodeBrokerIDs(&d.Reader), BrokerID(d.Int32())}
+func readOutage(r *wire.Reader, outages map[ID]outage) {
+	id := r.Read((*ID).Layout)
+	outages[id] = outage{r.Read(layOutBrokerIDs), BrokerID(r.Int32())}
 }
 
 // restoreOutages validates outages against the partitions of a restored table, and installs them.

@@ -48,13 +48,9 @@ func (t *Table) pinLeader(r PinLeader) bool {
 	return true
 }
 
-func (r PinLeader) encode(w *wire.Writer) {
-	r.ID.Encode(w)
-	w.Int32(int32(r.Leader))
-}
-
-func decodePinLeader(r *wire.Reader) PinLeader {
-	return PinLeader{ID: DecodeID(r), Leader: BrokerID(r.Int32())}
+func layOutPin(r *PinLeader, c *wire.Codec) {
+	r.ID.Layout(c)
+	c.Int32(&r.Leader)
 }
 
 // encodePinnedLeaders appends a snapshotTypePinnedLeader record for each pin.
@@ -62,7 +58,7 @@ func (t *Table) encodePinnedLeaders(w *wire.Writer) {
 	for id := range t.All() {
 		if leader, ok := t.pinnedLeaders[id]; ok {
 			w.Uint8(snapshotTypePinnedLeader)
-			PinLeader{ID: id, Leader: leader}.encode(w)
+			w.Write(PinLeader{ID: id, Leader: leader}, layOutPin)
 		}
 	}
 }

@@ -46,8 +46,8 @@ func TestImageKeepsPins(t *testing.T) {
 	table, id := newTableWithPin(t)
 	image := table.Image(UUID{1}, 1, nil)
 	var w wire.Writer
-	image.Encode(&w)
-	decoded, err := DecodeImage(w.Bytes())
+	image.Layout(w.Codec())
+	decoded, err := wire.Decode[Image](w.Bytes())
 	require.NoError(t, err)
 	restored, err := Restore(decoded)
 	require.NoError(t, err)

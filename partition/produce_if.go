@@ -47,42 +47,17 @@ const (
 	AppendUndecided
 )
 
-// Encode appends m to a message.
-func (m *ProduceIfRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.ExpectedEnd))
-	m.ProduceRequest.Encode(w)
-	encodeFlagField(w, perKeyField, m.PerKey)
+// Layout implements [wire.Message]. The optional fields of a [ProduceRequest] do not apply.
+func (m *ProduceIfRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.ExpectedEnd)
+	m.LayOutTarget(c)
+	c.Flag(5, &m.PerKey)
 }
 
-// perKeyField follows the optional fields of a [ProduceRequest].
-const perKeyField = 5
-
-// DecodeProduceIfRequest is the inverse of Encode.
-func DecodeProduceIfRequest(b []byte) (ProduceIfRequest, error) {
-	d := newDecoder(b)
-	m := ProduceIfRequest{ExpectedEnd: d.readOffset(), ProduceRequest: d.readProduceRequest()}
-	err := d.readOptionalFields(func(field int, r *wire.Reader) {
-		if field == perKeyField {
-			m.PerKey = r.Bool()
-		}
-	})
-	return m, err
-}
-
-// Encode appends m to a message.
-func (m *ProduceIfResponse) Encode(w *wire.Writer) {
-	w.Uint8(uint8(m.Outcome))
-	w.Int64(int64(m.End))
-	m.ProduceResponse.Encode(w)
-}
-
-// DecodeProduceIfResponse is the inverse of Encode.
-func DecodeProduceIfResponse(b []byte) (m ProduceIfResponse, err error) {
-	d := newDecoder(b)
-	m.Outcome, m.End = AppendOutcome(d.Uint8()), d.readOffset()
-	if m.Outcome > AppendUndecided {
-		d.failMalformedf("append outcome %d", m.Outcome)
-	}
-	m.ProduceResponse, err = d.readProduceResponse()
-	return m, err
+// Layout implements [wire.Message].
+func (m *ProduceIfResponse) Layout(c *wire.Codec) {
+	c.Uint8(&m.Outcome)
+	c.Check(m.Outcome <= AppendUndecided, "append outcome")
+	c.Int64(&m.End)
+	m.ProduceResponse.Layout(c)
 }

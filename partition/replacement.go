@@ -84,45 +84,25 @@ func (t *Table) restorePlacements(im Image) error {
 	return nil
 }
 
-func (r SetPlacement) encode(w *wire.Writer) {
-	r.ID.Encode(w)
-	w.Bool(r.Placement.Explicit)
-	encodeBrokerIDs(w, r.Placement.Home)
+func layOutPlacement(p *Placement, c *wire.Codec) {
+	c.Bool(&p.Explicit)
+	layOutBrokerIDs(&p.Home, c)
 }
 
-func decodeSetPlacement(r *wire.Reader) SetPlacement {
-	return SetPlacement{DecodeID(r), Placement{Explicit: r.Bool(), Home: decodeBrokerIDs(r)}}
+func layOutVoterPlacement(v *VoterPlacement, c *wire.Codec) {
+	layOutBrokerIDs(&v.Home, c)
+	layOutBrokerIDs(&v.Goal, c)
+	c.Bool(&v.Changing)
 }
 
-func (v VoterPlacement) encode(w *wire.Writer) {
-	encodeBrokerIDs(w, v.Home)
-	encodeBrokerIDs(w, v.Goal)
-	w.Bool(v.Changing)
-}
-
-func decodeVoterPlacement(r *wire.Reader) VoterPlacement {
-	return VoterPlacement{Home: decodeBrokerIDs(r), Goal: decodeBrokerIDs(r), Changing: r.Bool()}
-}
-
-// encodePlacements writes all placements, for a snapshot or an image.
-func encodePlacements(w *wire.Writer, voters VoterPlacement, placements map[ID]Placement) {
-	voters.encode(w)
-	w.Count(len(placements))
-	for _, id := range slices.SortedFunc(maps.Keys(placements), ID.Compare) {
-		SetPlacement{id, placements[id]}.encode(w)
+// layOutPlacements codes all placements, for a snapshot or an image.
+func layOutPlacements(voters *VoterPlacement, placements *map[ID]Placement, c *wire.Codec) {
+	layOutVoterPlacement(voters, c)
+	if c.Decoding() && voters.Home == nil {
+		*voters = VoterPlacement{}
 	}
-}
-
-// decodePlacements is the inverse of encodePlacements.
-func (m *Image) decodePlacements(r *wire.Reader) {
-	if v := decodeVoterPlacement(r); v.Home != nil {
-		m.VoterPlacement = v
-	}
-	for range r.Count(maxListLength, minEncodedIDSize+2) {
-		if m.Placements == nil {
-			m.Placements = make(map[ID]Placement)
-		}
-		p := decodeSetPlacement(r)
-		m.Placements[p.ID] = p.Placement
+	for id, p := range c.Map(placements, maxListLength, minEncodedIDSize+2, ID.Compare) {
+		id.Layout(c)
+		layOutPlacement(p, c)
 	}
 }

@@ -22,8 +22,8 @@ func TestPlacementsSurviveSnapshotsAndImagesButNotTheirTopic(t *testing.T) {
 	require.NoError(t, err)
 	var w wire.Writer
 	image := table.Image(UUID{}, NoBroker, nil)
-	image.Encode(&w)
-	image, err = DecodeImage(w.Bytes())
+	image.Layout(w.Codec())
+	image, err = wire.Decode[Image](w.Bytes())
 	require.NoError(t, err)
 	fromImage, err := Restore(image)
 	require.NoError(t, err)

@@ -35,8 +35,8 @@ func TestSnapshotAndImageKeepResize(t *testing.T) {
 
 	var w wire.Writer
 	image := table.Image(UUID{7}, 1, ids(1))
-	image.Encode(&w)
-	decoded, err := DecodeImage(w.Bytes())
+	image.Layout(w.Codec())
+	decoded, err := wire.Decode[Image](w.Bytes())
 	require.NoError(t, err)
 	restored, err = Restore(decoded)
 	require.NoError(t, err)

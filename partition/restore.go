@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/samsalog/samsa/internal/base/wire"
@@ -63,33 +62,19 @@ func (r RestoreTopic) encode(w *wire.Writer) {
 	} else {
 		w.Uint8(typeRestoreTopic)
 	}
-	r.Topic.encodeComplete(w)
-	encodeList(w, r.Members, Member.Encode)
-	w.String(r.Mark)
+	w.Write(r, layOutRestoredTopic)
 }
 
-func (d *decoder) readRestoreTopic() (r RestoreTopic) {
-	r.Topic = d.readTopicAndAdditions()
-	r.Members = decodeList(d, maxListLength, minEncodedMemberSize, decodeMember)
-	r.Mark = d.String(MaxRestoreMark)
-	return r
+func layOutRestoredTopic(r *RestoreTopic, c *wire.Codec) {
+	layOutCompleteTopic(&r.Topic, c)
+	layOutMembers(&r.Members, c)
+	c.String(&r.Mark, MaxRestoreMark)
 }
 
-// encodeRestored writes [Image.Restored], sorted by ID.
-func encodeRestored(w *wire.Writer, restored map[UUID]string) {
-	encodeList(w, slices.SortedFunc(maps.Keys(restored), compareUUID), func(id UUID, w *wire.Writer) {
-		w.ID(id)
-		w.String(restored[id])
-	})
-}
-
-func decodeRestored(r *wire.Reader) (restored map[UUID]string) {
-	for range r.Count(maxListLength, 16+1) {
-		if restored == nil {
-			restored = make(map[UUID]string)
-		}
-		id := r.ID()
-		restored[id] = r.String(MaxRestoreMark)
+// layOutRestoreMarks codes [Image.Restored], sorted by ID.
+func layOutRestoreMarks(marks *map[UUID]string, c *wire.Codec) {
+	for id, mark := range c.Map(marks, maxListLength, 16+1, compareUUID) {
+		c.ID(id)
+		c.String(mark, MaxRestoreMark)
 	}
-	return restored
 }

@@ -51,74 +51,35 @@ type (
 	}
 )
 
-// Encode appends m to a message.
-func (m *RestoreTopicRequest) Encode(w *wire.Writer) {
-	m.Config.encodeComplete(w, m.KafkaConfigs)
-	w.Bool(m.FormerlyCompacted)
-	w.ID(m.Topic)
-	w.String(m.Mark)
-	w.Bool(m.ValidateOnly)
-	w.Field(1, m.Config.encodeKeyHistoryIfSet)
-	w.Field(2, m.Config.encodeMarksIfChosen)
+// Layout implements [wire.Message]. It does not validate the config.
+func (m *RestoreTopicRequest) Layout(c *wire.Codec) {
+	layOutCompleteConfig(&m.Config, &m.KafkaConfigs, c)
+	c.Bool(&m.FormerlyCompacted)
+	c.ID(&m.Topic)
+	c.String(&m.Mark, MaxRestoreMark)
+	c.Bool(&m.ValidateOnly)
+	c.Flag(1, &m.Config.KeyHistory)
+	layOutOptionalMarks(c, 2, m.Config.hasChoices(), &m.Config)
 }
 
-// DecodeRestoreTopicRequest is the inverse of Encode. The config is not validated.
-func DecodeRestoreTopicRequest(b []byte) (m RestoreTopicRequest, err error) {
-	d := newDecoder(b)
-	m.Config, m.KafkaConfigs = d.readCompleteConfig()
-	m.FormerlyCompacted, m.Topic, m.Mark, m.ValidateOnly = d.Bool(), d.ID(), d.String(MaxRestoreMark), d.Bool()
-	var marks optionalMarks
-	err = d.readOptionalFields(func(field int, r *wire.Reader) {
-		switch field {
-		case 1:
-			m.Config.KeyHistory = r.Bool()
-		case 2:
-			marks = decodeMarks(r)
-		}
-	})
-	m.Config = marks.applyTo(m.Config)
-	return m, err
+// Layout implements [wire.Message].
+func (m *FinishRestoreRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	c.String(&m.Mark, MaxRestoreMark)
 }
 
-// Encode appends m to a message.
-func (m *FinishRestoreRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	w.String(m.Mark)
+// Layout implements [wire.Message].
+func (m *LoadRequest) Layout(c *wire.Codec) {
+	m.ID.Layout(c)
+	c.String(&m.Mark, MaxRestoreMark)
+	c.Int64(&m.Follows)
+	c.Int64(&m.End)
+	c.Int64(&m.Start)
 }
 
-// DecodeFinishRestoreRequest is the inverse of Encode.
-func DecodeFinishRestoreRequest(b []byte) (FinishRestoreRequest, error) {
-	d := newDecoder(b)
-	m := FinishRestoreRequest{Seen: d.readOffset(), Mark: d.String(MaxRestoreMark)}
-	return m, d.skipOptionalFields()
-}
-
-// Encode appends m to a message.
-func (m *LoadRequest) Encode(w *wire.Writer) {
-	m.ID.Encode(w)
-	w.String(m.Mark)
-	w.Int64(int64(m.Follows))
-	w.Int64(int64(m.End))
-	w.Int64(int64(m.Start))
-}
-
-// DecodeLoadRequest is the inverse of Encode.
-func DecodeLoadRequest(b []byte) (LoadRequest, error) {
-	d := newDecoder(b)
-	m := LoadRequest{ID: DecodeID(&d.Reader), Mark: d.String(MaxRestoreMark), Follows: d.readOffset(), End: d.readOffset(), Start: d.readOffset()}
-	return m, d.skipOptionalFields()
-}
-
-// Encode appends m to a message. It truncates a long Text.
-func (m *LoadResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.String(m.Text[:min(len(m.Text), maxTextLength)])
-	w.Int64(int64(m.End))
-}
-
-// DecodeLoadResponse is the inverse of Encode.
-func DecodeLoadResponse(b []byte) (LoadResponse, error) {
-	d := newDecoder(b)
-	m := LoadResponse{Code: d.readErrorCode(), Text: d.String(maxTextLength), End: d.readOffset()}
-	return m, d.skipOptionalFields()
+// Layout implements [wire.Message].
+func (m *LoadResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Text(&m.Text, maxTextLength)
+	c.Int64(&m.End)
 }

@@ -56,10 +56,10 @@ func TestSnapshotOfRestoredTopicsMatchesDocumentedFormat(t *testing.T) {
 // codecsWithRestoreFields returns messages with the optional fields that backups and restores use.
 func codecsWithRestoreFields() []messageCodec {
 	return []messageCodec{
-		codecOf(Image{Restored: map[UUID]string{{1}: "", {2}: "m"}, Predecessors: []UUID{{3}, {4}}}, DecodeImage),
-		codecOf(Image{PartitionCounts: map[UUID][]int32{{1}: {6}, {2}: {1, 4}}}, DecodeImage),
-		codecOf(ChangeResponse{Offset: 1, Cluster: UUID{5}}, DecodeChangeResponse),
-		codecOf(ReadResponse{Partitions: []ReadAnswer{{RemovedKnown: true}, {Code: NotLeader}, {Removed: 7, RemovedKnown: true}}}, DecodeReadResponse),
+		codecOf(Image{Restored: map[UUID]string{{1}: "", {2}: "m"}, Predecessors: []UUID{{3}, {4}}}, wire.Decode[Image]),
+		codecOf(Image{PartitionCounts: map[UUID][]int32{{1}: {6}, {2}: {1, 4}}}, wire.Decode[Image]),
+		codecOf(ChangeResponse{Offset: 1, Cluster: UUID{5}}, wire.Decode[ChangeResponse]),
+		codecOf(ReadResponse{Partitions: []ReadAnswer{{RemovedKnown: true}, {Code: NotLeader}, {Removed: 7, RemovedKnown: true}}}, wire.Decode[ReadResponse]),
 	}
 }
 

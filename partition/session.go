@@ -1,10 +1,7 @@
 package partition
 
 import (
-	"slices"
-
 	"github.com/samsalog/samsa/internal/base/wire"
-	"github.com/samsalog/samsa/log"
 )
 
 // Fetch session messages (KIP-227). The broker remembers the partitions that a consumer has
@@ -67,125 +64,38 @@ const (
 	minEncodedSessionEndSize    = minEncodedIDSize + 3*8
 )
 
-// Encode appends m to a message.
-func (m *SessionRequest) Encode(w *wire.Writer) {
-	w.Grow(8 + 4 + 4 + 4 + 2*5 + len(m.Partitions)*minEncodedReadPartitionSize + len(m.Forgotten)*minEncodedIDSize)
-	w.Int64(m.Session)
-	w.Int32(m.Epoch)
-	w.Int32(m.MaxWaitMs)
-	w.Int32(m.MaxBytes)
-	encodeList(w, m.Partitions, ReadPartition.encode)
-	EncodeIDs(w, m.Forgotten)
-	encodeFlagField(w, 1, m.Uncommitted)
-	encodeFlagField(w, 2, m.Fill)
-	encodeFlagField(w, 3, m.ReportEnds)
+// Layout implements [wire.Message].
+func (m *SessionRequest) Layout(c *wire.Codec) {
+	c.Grow(8 + 4 + 4 + 4 + 2*5 + len(m.Partitions)*minEncodedReadPartitionSize + len(m.Forgotten)*minEncodedIDSize)
+	c.Int64(&m.Session)
+	c.Int32(&m.Epoch)
+	c.Check(m.Epoch >= NoSession, "session epoch")
+	c.Int32(&m.MaxWaitMs)
+	c.Int32(&m.MaxBytes)
+	layOutReadPartitions(&m.Partitions, c)
+	LayOutIDs(&m.Forgotten, c)
+	c.Flag(1, &m.Uncommitted)
+	c.Flag(2, &m.Fill)
+	c.Flag(3, &m.ReportEnds)
 }
 
-// DecodeSessionRequest is the inverse of Encode.
-func DecodeSessionRequest(b []byte) (SessionRequest, error) {
-	d := newDecoder(b)
-	m := SessionRequest{Session: d.Int64(), Epoch: d.Int32(), MaxWaitMs: d.Int32(), MaxBytes: d.Int32()}
-	m.Partitions = decodeList(d, maxListLength, minEncodedReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartitionRequest() })
-	m.Forgotten = DecodeIDs(&d.Reader, maxListLength)
-	if m.Epoch < NoSession {
-		d.failMalformedf("session epoch %d", m.Epoch)
+// Layout implements [wire.Message].
+func (m *SessionResponse) Layout(c *wire.Codec) {
+	c.Int64(&m.Session)
+	c.Bool(&m.Lost)
+	for p := range c.List(&m.Partitions, maxListLength, minEncodedSessionResultSize) {
+		p.ID.Layout(c)
+		p.layout(c)
 	}
-	err := d.readFlagFields(&m.Uncommitted, &m.Fill, &m.ReportEnds)
-	return m, err
-}
-
-// Encode appends m to a message.
-func (m *SessionResponse) Encode(w *wire.Writer) {
-	w.Grow(8 + 1 + 5 + len(m.Partitions)*minEncodedSessionResultSize)
-	w.Int64(m.Session)
-	w.Bool(m.Lost)
-	encodeList(w, m.Partitions, func(p SessionAnswer, w *wire.Writer) {
-		p.ID.Encode(w)
-		p.encode(w)
-	})
-	encodeUndecidedField(w, 1, m.Partitions)
-	if len(m.Ends) > 0 {
-		w.Field(2, func(w *wire.Writer) { encodeList(w, m.Ends, SessionAnswer.encodeEnd) })
+	for p := range c.Column(1, m.Partitions, func(p *SessionAnswer) bool { return p.Undecided != 0 }) {
+		c.Int64(&p.Undecided)
 	}
-}
-
-func (p SessionAnswer) encodeEnd(w *wire.Writer) {
-	p.ID.Encode(w)
-	w.Int64(int64(p.HighWatermark))
-	w.Int64(int64(p.Undecided))
-	w.Int64(int64(p.Start))
-}
-
-func decodeSessionEnds(r *wire.Reader) []SessionAnswer {
-	return wire.List(r, maxListLength, minEncodedSessionEndSize, func() (end SessionAnswer) {
-		end.ID = DecodeID(r)
-		end.HighWatermark = log.Offset(r.Int64())
-		end.Undecided = log.Offset(r.Int64())
-		end.Start = log.Offset(r.Int64())
-		return end
-	})
-}
-
-// DecodeSessionResponse is the inverse of Encode.
-func DecodeSessionResponse(b []byte) (SessionResponse, error) {
-	d := newDecoder(b)
-	m := SessionResponse{Session: d.Int64(), Lost: d.Bool()}
-	m.Partitions = decodeList(d, maxListLength, minEncodedSessionResultSize, func(r *wire.Reader) SessionAnswer {
-		return SessionAnswer{ID: DecodeID(r), ReadAnswer: d.readPartitionResult()}
-	})
-	err := d.readOptionalFields(func(field int, r *wire.Reader) {
-		for i := 0; field == 1 && i < len(m.Partitions); i++ {
-			m.Partitions[i].Undecided = log.Offset(r.Int64())
-		}
-		if field == 2 {
-			m.Ends = decodeSessionEnds(r)
+	c.FieldIf(2, len(m.Ends) > 0, func() {
+		for p := range c.List(&m.Ends, maxListLength, minEncodedSessionEndSize) {
+			p.ID.Layout(c)
+			c.Int64(&p.HighWatermark)
+			c.Int64(&p.Undecided)
+			c.Int64(&p.Start)
 		}
 	})
-	return m, err
-}
-
-// readFlagFields reads the optional fields of a message in which they are all flags, numbered from 1.
-func (d *decoder) readFlagFields(flags ...*bool) error {
-	return d.readOptionalFields(func(field int, r *wire.Reader) {
-		if field >= 1 && field <= len(flags) {
-			*flags[field-1] = r.Bool()
-		}
-	})
-}
-
-// encodeUndecidedField appends an optional field with Undecided of each result, unless all are 0.
-func encodeUndecidedField[T interface{ undecided() log.Offset }](w *wire.Writer, number int, results []T) {
-	if !slices.ContainsFunc(results, func(p T) bool { return p.undecided() != 0 }) {
-		return
-	}
-	w.Count(number)
-	w.Count(8 * len(results))
-	for _, p := range results {
-		w.Int64(int64(p.undecided()))
-	}
-}
-
-func (p ReadAnswer) undecided() log.Offset { return p.Undecided }
-
-func (p ReadPartition) encode(w *wire.Writer) {
-	p.ID.Encode(w)
-	w.Int32(int32(p.Epoch))
-	w.Int64(int64(p.From))
-	w.Int32(p.MaxBytes)
-}
-
-func (d *decoder) readPartitionRequest() ReadPartition {
-	return ReadPartition{ID: DecodeID(&d.Reader), Epoch: d.readLeaderEpoch(), From: d.readOffset(), MaxBytes: d.Int32()}
-}
-
-func (p ReadAnswer) encode(w *wire.Writer) {
-	w.Int16(int16(p.Code))
-	w.Int64(int64(p.HighWatermark))
-	w.Int64(int64(p.Start))
-	w.Int32(int32(p.Epoch))
-	w.Int32(int32(p.Leader))
-}
-
-func (d *decoder) readPartitionResult() ReadAnswer {
-	return ReadAnswer{Code: d.readErrorCode(), HighWatermark: d.readOffset(), Start: d.readOffset(), Epoch: d.readLeaderEpoch(), Leader: d.readBrokerID()}
 }

@@ -101,25 +101,25 @@ func (t *Table) Snapshot() []byte {
 	}
 	for _, b := range t.brokers {
 		w.Uint8(snapshotTypeBroker)
-		b.Encode(&w)
+		w.Write(b, (*Broker).layout)
 	}
 	for _, id := range t.topicIDsSortedByName {
 		topic := t.topics[id]
 		topic.encodeSnapshotRecord(&w)
 		if topic.Config.hasChoices() {
 			w.Uint8(snapshotTypeChoices)
-			topic.Config.encodeMarks(&w)
+			w.Write(topic.Config, layOutMarks)
 		}
 	}
 	t.encodeCreationOffsets(&w)
 	t.encodePinnedLeaders(&w)
 	if resizes > 0 {
 		w.Uint8(snapshotTypeResize)
-		encodeResizeState(&w, t.resize, t.replication)
+		layOutResizeState(&t.resize, &t.replication, w.Codec())
 	}
 	if placements > 0 {
 		w.Uint8(snapshotTypePlacements)
-		encodePlacements(&w, t.voterPlacement, t.placements)
+		layOutPlacements(&t.voterPlacement, &t.placements, w.Codec())
 	}
 	t.encodeDeletionBacklogs(&w)
 	t.encodeOutages(&w)
@@ -129,11 +129,11 @@ func (t *Table) Snapshot() []byte {
 	}
 	if restores > 0 {
 		w.Uint8(snapshotTypeRestored)
-		encodeRestored(&w, t.restored)
+		w.Write(t.restored, layOutRestoreMarks)
 	}
 	if recoveries > 0 {
 		w.Uint8(snapshotTypeRecovery)
-		t.recovery().encode(&w)
+		w.Write(t.recovery(), layOutRecovery)
 	}
 	return w.Bytes()
 }
@@ -143,17 +143,17 @@ func (t Topic) encodeSnapshotRecord(w *wire.Writer) {
 	switch {
 	case t.Config.KeyHistory:
 		w.Uint8(snapshotTypeTopicWithKeyHistory)
-		t.encodeComplete(w)
-	case t.needsCompleteEncoding():
+		w.Write(t, layOutCompleteTopic)
+	case t.hasAdditions():
 		w.Uint8(snapshotTypeTopicComplete)
-		t.encodeComplete(w)
+		w.Write(t, layOutCompleteTopic)
 	case t.Config.hasCleanupSettings():
 		w.Uint8(snapshotTypeTopicExtended)
-		t.encode(w)
-		t.Config.encodeExtensionFields(w)
+		w.Write(t, layOutBasicTopic)
+		w.Write(t.Config, layOutExtension)
 	default:
 		encodeRecordTypeAndKeyHash(w, t.Config.KeyHash, snapshotTypeTopic, snapshotTypeTopicWithKeyHash)
-		t.encode(w)
+		w.Write(t, layOutBasicTopic)
 	}
 }
 
@@ -162,13 +162,13 @@ func (t Topic) encodeSnapshotRecord(w *wire.Writer) {
 // snapshot has a version or record type that this release does not know, the error matches
 // [Unsupported].
 func DecodeSnapshot(b []byte) (*Table, error) {
-	d := newDecoder(b)
-	if v := d.Uint8(); d.Err() == nil && v != snapshotVersion {
+	r := wire.NewReader(b)
+	if v := r.Uint8(); r.Err() == nil && v != snapshotVersion {
 		return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata snapshot of version %d", v)}
 	}
-	im := Image{Offset: log.Offset(d.Int64())}
+	im := Image{Offset: log.Offset(r.Int64())}
 	if im.Offset < 0 {
-		d.failMalformedf("snapshot at offset %d", im.Offset)
+		r.Failf("snapshot at offset %d", im.Offset)
 	}
 	created := make(partitionCreationOffsets)
 	backlogs := make(map[BrokerID]deletionBacklog)
@@ -179,56 +179,56 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 		t.Config = t.Config.WithoutChoices()
 		im.Topics = append(im.Topics, t)
 	}
-	for range d.Count(maxListLength, 1) {
-		kind := d.Uint8()
-		if d.failed() {
+	for range r.Count(maxListLength, 1) {
+		kind := r.Uint8()
+		if r.Err() != nil {
 			break
 		}
 		switch kind {
 		case snapshotTypeBroker:
-			im.Brokers = append(im.Brokers, decodeBroker(&d.Reader))
+			im.Brokers = append(im.Brokers, r.Read((*Broker).layout))
 		case snapshotTypeTopic, snapshotTypeTopicWithKeyHash:
-			d.readKeyHash(kind == snapshotTypeTopicWithKeyHash)
-			addTopic(d.readTopic())
+			addTopic(readBasicTopic(r, kind == snapshotTypeTopicWithKeyHash))
 		case snapshotTypeTopicExtended:
-			topic := d.readTopic()
-			d.readExtensionFields(&topic.Config)
+			topic := r.Read(layOutBasicTopic)
+			readExtensions(r, &topic.Config)
 			addTopic(topic)
 		case snapshotTypeTopicComplete:
-			addTopic(d.readCompleteTopic())
+			addTopic(readCompleteTopic(r))
 		case snapshotTypeTopicWithKeyHistory:
-			addTopic(d.readTopicWithKeyHistory())
+			addTopic(readTopicWithKeyHistory(r))
 		case snapshotTypeChoices:
-			d.readSnapshotMarks(im.Topics)
+			readSnapshotMarks(r, im.Topics)
 		case snapshotTypeLevelUpgradeOffset:
-			if lifecycleSince = d.readOffset(); lifecycleSince <= 0 {
-				d.failMalformedf("level reached at offset %d", lifecycleSince)
+			lifecycleSince = log.Offset(r.Int64())
+			if lifecycleSince <= 0 {
+				r.Failf("level reached at offset %d", lifecycleSince)
 			}
 		case snapshotTypeCreationOffsets:
-			d.readCreationOffsets(created)
+			readCreationOffsets(r, created)
 		case snapshotTypePinnedLeader:
-			im.PinnedLeaders = append(im.PinnedLeaders, decodePinLeader(&d.Reader))
+			im.PinnedLeaders = append(im.PinnedLeaders, r.Read(layOutPin))
 		case snapshotTypeResize:
-			im.decodeResizeState(&d.Reader)
+			layOutResizeState(&im.Resize, &im.Replication, r.Codec())
 		case snapshotTypePlacements:
-			im.decodePlacements(&d.Reader)
+			layOutPlacements(&im.VoterPlacement, &im.Placements, r.Codec())
 		case snapshotTypeDeletionBacklog:
-			d.readDeletionBacklog(backlogs)
+			readDeletionBacklog(r, backlogs)
 		case snapshotTypeOutage:
-			d.readOutage(outages)
+			readOutage(r, outages)
 		case snapshotTypeACLs:
-			acls = d.readACLState()
+			acls = readACLState(r)
 		case snapshotTypeRestored:
-			im.Restored = decodeRestored(&d.Reader)
+			im.Restored = r.Read(layOutRestoreMarks)
 		case snapshotTypeRecovery:
-			im.Recovery = decodeRecovery(&d.Reader)
+			im.Recovery = r.Read(layOutRecovery)
 		case snapshotTypeMetadataLevel:
-			im.Level = d.readMetadataLevel()
+			im.Level = readMetadataLevel(r)
 		default:
 			return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata snapshot record of type %d", kind)}
 		}
 	}
-	if err := d.Done(); err != nil {
+	if err := r.Done(); err != nil {
 		return nil, fmt.Errorf("metadata snapshot: %w", err)
 	}
 	t, err := Restore(im)

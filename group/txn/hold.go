@@ -56,32 +56,18 @@ func (c *Coordinator) Committing() bool {
 	})
 }
 
-// Encode appends the message to w.
-func (m *HoldRequest) Encode(w *wire.Writer) {
-	w.Int32(int32(m.Partition))
-	w.Int32(int32(m.Epoch))
-	w.Int64(int64(m.Sender))
-	w.Bool(m.Hold)
+// Layout implements [wire.Message].
+func (m *HoldRequest) Layout(c *wire.Codec) {
+	c.Int32(&m.Partition)
+	c.Int32(&m.Epoch)
+	c.Int64(&m.Sender)
+	c.Bool(&m.Hold)
 }
 
-// DecodeHoldRequest decodes a whole message.
-func DecodeHoldRequest(b []byte) (HoldRequest, error) {
-	r := wire.NewReader(b)
-	m := HoldRequest{Partition: partition.PartitionID(r.Int32()), Epoch: log.Epoch(r.Int32()), Sender: uint64(r.Int64()), Hold: r.Bool()}
-	return m, r.Rest(nil)
-}
-
-// Encode appends the message to w.
-func (m *HoldResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.Int64(int64(m.Version))
-	w.Bool(m.Settled)
-	w.Bool(m.InUse)
-}
-
-// DecodeHoldResponse decodes a whole message.
-func DecodeHoldResponse(b []byte) (HoldResponse, error) {
-	r := wire.NewReader(b)
-	m := HoldResponse{Code: readCode(r), Version: uint64(r.Int64()), Settled: r.Bool(), InUse: r.Bool()}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *HoldResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Int64(&m.Version)
+	c.Bool(&m.Settled)
+	c.Bool(&m.InUse)
 }

@@ -14,8 +14,8 @@ import (
 func TestListResponseCarriesPrincipals(t *testing.T) {
 	var w wire.Writer
 	want := Principals{Sender: DigestOf("User:gateway"), User: DigestOf("User:ann")}
-	(&ListResponse{Transactions: []Info{{Name: "a"}, {Name: "b", Claim: want.Home()}}}).Encode(&w)
-	got, err := DecodeListResponse(w.Bytes())
+	(&ListResponse{Transactions: []Info{{Name: "a"}, {Name: "b", Claim: want.Home()}}}).Layout(w.Codec())
+	got, err := wire.Decode[ListResponse](w.Bytes())
 	require.NoError(t, err)
 	require.Zero(t, got.Transactions[0].Claim)
 	require.Equal(t, want, PrincipalsOf(got.Transactions[1].Claim))

@@ -65,17 +65,17 @@ type slot struct {
 func (s *state) encode() []byte {
 	w := wire.NewWriter(make([]byte, 0, 160))
 	w.Int16(recordVersion)
-	s.producer.encode(w)
+	w.Write(s.producer, layOutIdentity)
 	w.ID(s.owner)
-	s.home.Encode(w)
+	w.Write(s.home, LayOutHome)
 	w.String(s.client)
 	w.Int32(s.timeoutMs)
 	w.Int64(s.usedMs)
-	s.previous.encode(w)
+	w.Write(s.previous, layOutIdentity)
 	w.Uint8(uint8(s.previousVerdict))
 	w.Int64(s.serial)
 	w.Uint8(uint8(s.phase))
-	s.writer.encode(w)
+	w.Write(s.writer, layOutIdentity)
 	w.Uint8(uint8(s.verdict))
 	w.Int64(s.startedMs)
 	return w.Bytes()
@@ -83,9 +83,9 @@ func (s *state) encode() []byte {
 
 func readState(r *wire.Reader) state {
 	return state{
-		producer: readIdentity(r), owner: r.ID(), home: ReadHome(r), client: r.String(maxNameBytes), timeoutMs: r.Int32(), usedMs: r.Int64(),
-		previous: readIdentity(r), previousVerdict: Verdict(r.Uint8()),
-		serial: r.Int64(), phase: Phase(r.Uint8()), writer: readIdentity(r), verdict: Verdict(r.Uint8()), startedMs: r.Int64(),
+		producer: r.Read(layOutIdentity), owner: r.ID(), home: r.Read(LayOutHome), client: r.String(maxNameBytes), timeoutMs: r.Int32(), usedMs: r.Int64(),
+		previous: r.Read(layOutIdentity), previousVerdict: Verdict(r.Uint8()),
+		serial: r.Int64(), phase: Phase(r.Uint8()), writer: r.Read(layOutIdentity), verdict: Verdict(r.Uint8()), startedMs: r.Int64(),
 	}
 }
 
@@ -93,7 +93,7 @@ func (s *slot) encode() []byte {
 	w := wire.NewWriter(make([]byte, 0, 64))
 	w.Int16(recordVersion)
 	w.Int64(s.serial)
-	encodeParticipants(w, s.participants)
+	w.Write(s.participants, layOutParticipants)
 	return w.Bytes()
 }
 
@@ -136,7 +136,7 @@ func (c *Coordinator) Load(rec log.Record) error {
 		if c.loadedSlots == nil {
 			c.loadedSlots = make(map[int32]slot)
 		}
-		c.loadedSlots[index] = slot{serial: r.Int64(), participants: readParticipants(r)}
+		c.loadedSlots[index] = slot{serial: r.Int64(), participants: r.Read(layOutParticipants)}
 	}
 	if err := r.Done(); err != nil {
 		return fmt.Errorf("%w: kind %d: %w", ErrRecord, kind, err)

@@ -33,28 +33,11 @@ func (c *Coordinator) OwesCommitMarkers(id Identity) bool {
 	return c.phase == Decided && c.verdict == Committed && c.writer == id
 }
 
-// Encode appends the message to w.
-func (m *VerdictRequest) Encode(w *wire.Writer) {
-	w.Int64(m.Producer.ID)
-	w.Int16(m.Producer.Epoch)
-}
+// Layout implements [wire.Message].
+func (m *VerdictRequest) Layout(c *wire.Codec) { layOutIdentity(&m.Producer, c) }
 
-// DecodeVerdictRequest decodes a whole message.
-func DecodeVerdictRequest(b []byte) (VerdictRequest, error) {
-	r := wire.NewReader(b)
-	m := VerdictRequest{Producer: Identity{ID: r.Int64(), Epoch: r.Int16()}}
-	return m, r.Rest(nil)
-}
-
-// Encode appends the message to w.
-func (m *VerdictResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.Bool(m.Committing)
-}
-
-// DecodeVerdictResponse decodes a whole message.
-func DecodeVerdictResponse(b []byte) (VerdictResponse, error) {
-	r := wire.NewReader(b)
-	m := VerdictResponse{Code: readCode(r), Committing: r.Bool()}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *VerdictResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Bool(&m.Committing)
 }

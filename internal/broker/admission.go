@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -103,5 +104,5 @@ func (i *incarnation) admit(ctx context.Context, stamp *identity.Stamp, need ide
 // rejection returns the response to a request that was not admitted.
 func (i *incarnation) rejection(verdict identity.Verdict) transport.Frame {
 	r := identity.Rejection{Verdict: verdict, Cluster: i.quorum.Status().Cluster, Broker: i.sender.ID, Addr: i.addr}
-	return transport.Frame{Kind: identity.KindRejection, Head: r.Encode()}
+	return transport.Frame{Kind: identity.KindRejection, Head: wire.Encode(&r)}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
@@ -22,7 +23,7 @@ func (b *testBroker) verdictOn(t *testing.T, kind transport.Kind, stamp identity
 	if resp.Kind != identity.KindRejection {
 		return identity.Admitted
 	}
-	rejection, err := identity.DecodeRejection(resp.Head)
+	rejection, err := wire.Decode[identity.Rejection](resp.Head)
 	require.NoError(t, err)
 	return rejection.Verdict
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/group/classic"
 	"github.com/samsalog/samsa/group/share"
 	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/test/sample"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -46,7 +47,7 @@ func (b *testBroker) denial(t *testing.T, f transport.Frame) string {
 	resp, _, err := b.call(t, "", f)
 	require.NoError(t, err)
 	if f.Kind == protocol.ProduceMany.Kind {
-		shared, err := multiproduce.DecodeResponse(resp.Head)
+		shared, err := wire.Decode[multiproduce.Response](resp.Head)
 		require.NoError(t, err)
 		return shared.Results[0].Denial
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/transport"
@@ -49,7 +50,7 @@ type rejectingNode struct{ failingNode }
 
 func (rejectingNode) Call(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 	r := identity.Rejection{Verdict: identity.WrongBroker, Broker: 3}
-	return transport.Frame{Kind: identity.KindRejection, Head: r.Encode()}, nil
+	return transport.Frame{Kind: identity.KindRejection, Head: wire.Encode(&r)}, nil
 }
 
 // Only the caller's name server may be wrong, or the broker may have stayed put during a move.

@@ -96,12 +96,12 @@ func (b *testBroker) createTopic(t *testing.T, name string) partition.ID {
 	return partition.ID{Topic: topic.ID}
 }
 
-type message interface{ Encode(*wire.Writer) }
+type message interface{ Layout(c *wire.Codec) }
 
 func encode(m message) []byte {
 	w := wire.NewWriter(nil)
 	if m != nil {
-		m.Encode(w)
+		m.Layout(w.Codec())
 	}
 	return w.Bytes()
 }
@@ -341,10 +341,6 @@ func TestMalformedRequestFailsBeforeAuthorization(t *testing.T) {
 		f.Head = []byte{0xff}
 		_, checked, err := b.call(t, "", f)
 		require.Empty(t, checked)
-		if c.name == "Ping" { // its head is ignored
-			require.NoError(t, err)
-			return
-		}
 		require.Error(t, err)
 		require.NotErrorIs(t, err, transport.ErrUnknownKind)
 	})
@@ -360,7 +356,7 @@ func TestFetchSessionResponseIsAuthorizedAgain(t *testing.T) {
 			req.MaxBytes, req.ReportEnds = 1, true // one partition is postponed
 			f, _, err := b.call(t, "", protocol.ReadSession.RequestFrame(req))
 			require.NoError(t, err)
-			resp, err := partition.DecodeSessionResponse(f.Head)
+			resp, err := wire.Decode[partition.SessionResponse](f.Head)
 			require.NoError(t, err)
 			return resp, f.Data
 		}

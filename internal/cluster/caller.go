@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/identity"
 	"github.com/samsalog/samsa/transport"
@@ -43,15 +44,15 @@ func (c *Caller) Call(ctx context.Context, link transport.Node, addr string, sta
 	if err != nil || resp.Kind != identity.KindRejection {
 		return resp, err
 	}
-	rejection, err := identity.DecodeRejection(resp.Head)
+	rejection, err := wire.Decode[identity.Rejection](resp.Head)
 	if err != nil {
 		return transport.Frame{}, err
 	}
-	c.report(link, addr, *rejection)
+	c.report(link, addr, rejection)
 	if len(resp.Data) == 1 {
 		return transport.Frame{Kind: f.Kind, Head: resp.Data[0]}, nil
 	}
-	return transport.Frame{}, fmt.Errorf("call of %q: %w", addr, rejection)
+	return transport.Frame{}, fmt.Errorf("call of %q: %w", addr, &rejection)
 }
 
 // report logs a rejection that does not pass by itself, and drops the connections to a wrong process.

@@ -95,7 +95,7 @@ func (r *Router) sendBatch(ctx context.Context, st partition.State, req partitio
 		data [1][]byte
 	}
 	w := wire.NewWriter(m.head[:0])
-	req.Encode(w)
+	req.Layout(w.Codec())
 	m.data[0] = batch
 	f := transport.Frame{Kind: protocol.Produce.Kind, Head: w.Bytes(), Data: m.data[:], Bulk: protocol.Produce.CarriesBatches}
 	if f, err = r.callLeaderWithBatch(ctx, req.ID, st, f); err != nil {

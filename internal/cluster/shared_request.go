@@ -129,5 +129,5 @@ func (s *sharedRequest) send(ctx context.Context, f transport.Frame) (multiprodu
 	if err != nil {
 		return multiproduce.Response{}, err
 	}
-	return multiproduce.DecodeResponse(got.Head)
+	return protocol.ProduceMany.DecodeResponse(got.Head)
 }

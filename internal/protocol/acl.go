@@ -13,16 +13,10 @@ type DescribeACLsRequest struct {
 	OmitPolicy bool
 }
 
-// Encode appends m to w.
-func (m *DescribeACLsRequest) Encode(w *wire.Writer) {
-	w.Int64(int64(m.Seen))
-	w.Bool(m.OmitPolicy)
-}
-
-func decodeDescribeACLsRequest(head []byte) (DescribeACLsRequest, error) {
-	r := wire.NewReader(head)
-	m := DescribeACLsRequest{Seen: log.Offset(r.Int64()), OmitPolicy: r.Bool()}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *DescribeACLsRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	c.Bool(&m.OmitPolicy)
 }
 
 // DescribeACLsResponse is the response of [DescribeACLs].
@@ -38,36 +32,15 @@ type DescribeACLsResponse struct {
 	Required bool
 }
 
-const aclsRequiredFieldTag = 1
-
-// Encode appends m to w.
-func (m *DescribeACLsResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	for _, s := range []string{m.Text, m.Caller.Principal, m.Caller.Host, m.Obstacle} {
-		w.String(s)
+// Layout implements [wire.Message].
+func (m *DescribeACLsResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.String(&m.Text, wire.NoLimit)
+	c.String(&m.Caller.Principal, wire.NoLimit)
+	c.String(&m.Caller.Host, wire.NoLimit)
+	c.String(&m.Obstacle, wire.NoLimit)
+	if c.HasValue(&m.Policy) {
+		acl.LayOutPolicy(&m.Policy, c)
 	}
-	w.Bool(m.Policy != nil)
-	if m.Policy != nil {
-		m.Policy.Encode(w)
-	}
-	if m.Required {
-		w.Field(aclsRequiredFieldTag, func(w *wire.Writer) { w.Bool(true) })
-	}
-}
-
-func decodeDescribeACLsResponse(head []byte) (DescribeACLsResponse, error) {
-	r := wire.NewReader(head)
-	m := DescribeACLsResponse{Code: partition.Code(r.Int16())}
-	for _, s := range []*string{&m.Text, &m.Caller.Principal, &m.Caller.Host, &m.Obstacle} {
-		*s = r.String(len(head))
-	}
-	if r.Bool() {
-		m.Policy = acl.DecodePolicy(r)
-	}
-	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == aclsRequiredFieldTag {
-			m.Required = r.Bool()
-		}
-	})
-	return m, err
+	c.Flag(1, &m.Required)
 }

@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"math"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/wire"
@@ -30,28 +29,15 @@ type BackupReport struct {
 	Forget bool // remove the archive's status; only Archive is used
 }
 
-// Encode appends m to w.
-func (m *BackupReport) Encode(w *wire.Writer) {
-	w.String(m.Archive)
-	w.Int64(int64(m.Age))
-	w.Bool(m.Complete)
-	w.Int64(int64(m.MaxAge))
-	w.Int64(int64(m.Point))
-	w.String(m.Error)
-	w.Bool(m.Forget)
-}
-
-func readBackupReport(r *wire.Reader) BackupReport {
-	return BackupReport{
-		Archive: r.String(MaxArchiveName), Age: time.Duration(r.Int64()), Complete: r.Bool(), MaxAge: time.Duration(r.Int64()),
-		Point: uint64(r.Int64()), Error: r.String(MaxBackupError), Forget: r.Bool(),
-	}
-}
-
-func decodeBackupReport(head []byte) (BackupReport, error) {
-	r := wire.NewReader(head)
-	m := readBackupReport(r)
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *BackupReport) Layout(c *wire.Codec) {
+	c.String(&m.Archive, MaxArchiveName)
+	c.Int64(&m.Age)
+	c.Bool(&m.Complete)
+	c.Int64(&m.MaxAge)
+	c.Int64(&m.Point)
+	c.String(&m.Error, MaxBackupError)
+	c.Bool(&m.Forget)
 }
 
 // BackupResponse is the response of [ReportBackup].
@@ -60,33 +46,10 @@ type BackupResponse struct {
 	Damaged []partition.ID // the broker's replicas that await a [Repair]
 }
 
-const (
-	backupResponseFieldDamaged = 1
-	partitionIDSize            = 16 + 4
-)
-
-// Encode appends m to w.
-func (m *BackupResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	if len(m.Damaged) > 0 {
-		w.Field(backupResponseFieldDamaged, func(w *wire.Writer) {
-			w.Count(len(m.Damaged))
-			for _, id := range m.Damaged {
-				id.Encode(w)
-			}
-		})
-	}
-}
-
-func decodeBackupResponse(head []byte) (BackupResponse, error) {
-	r := wire.NewReader(head)
-	m := BackupResponse{Code: partition.Code(r.Int16())}
-	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == backupResponseFieldDamaged {
-			m.Damaged = wire.List(r, math.MaxInt32, partitionIDSize, func() partition.ID { return partition.DecodeID(r) })
-		}
-	})
-	return m, err
+// Layout implements [wire.Message].
+func (m *BackupResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Field(1, func() { partition.LayOutIDs(&m.Damaged, c) })
 }
 
 // BackupStatus is a broker's summary of the reports about one archive. If Forget is set, it records
@@ -99,16 +62,9 @@ type BackupStatus struct {
 // minBackupStatusSize is the encoded size of a BackupStatus with empty strings.
 const minBackupStatusSize = 1 + 8 + 1 + 8 + 8 + 1 + 1 + 8
 
-func writeBackupStatuses(w *wire.Writer, all []BackupStatus) {
-	w.Count(len(all))
-	for _, s := range all {
-		s.Encode(w)
-		w.Int64(int64(s.SinceReport))
+func layOutBackupStatuses(all *[]BackupStatus, c *wire.Codec) {
+	for s := range c.List(all, wire.NoLimit, minBackupStatusSize) {
+		s.Layout(c)
+		c.Int64(&s.SinceReport)
 	}
-}
-
-func readBackupStatuses(r *wire.Reader) []BackupStatus {
-	return wire.List(r, math.MaxInt32, minBackupStatusSize, func() BackupStatus {
-		return BackupStatus{BackupReport: readBackupReport(r), SinceReport: time.Duration(r.Int64())}
-	})
 }

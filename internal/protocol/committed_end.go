@@ -13,17 +13,11 @@ type CommittedEndRequest struct {
 	HighWatermark log.Offset // later records are of no interest
 }
 
-// Encode appends m to w.
-func (m *CommittedEndRequest) Encode(w *wire.Writer) {
-	m.ID.Encode(w)
-	w.Int32(int32(m.Epoch))
-	w.Int64(int64(m.HighWatermark))
-}
-
-func decodeCommittedEndRequest(head []byte) (CommittedEndRequest, error) {
-	r := wire.NewReader(head)
-	m := CommittedEndRequest{ID: partition.DecodeID(r), Epoch: log.Epoch(r.Int32()), HighWatermark: log.Offset(r.Int64())}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *CommittedEndRequest) Layout(c *wire.Codec) {
+	m.ID.Layout(c)
+	c.Int32(&m.Epoch)
+	c.Int64(&m.HighWatermark)
 }
 
 // CommittedEndResponse is the response of [FindCommittedEnd].
@@ -33,14 +27,8 @@ type CommittedEndResponse struct {
 	End log.Offset
 }
 
-// Encode appends m to w.
-func (m *CommittedEndResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.Int64(int64(m.End))
-}
-
-func decodeCommittedEndResponse(head []byte) (CommittedEndResponse, error) {
-	r := wire.NewReader(head)
-	m := CommittedEndResponse{Code: partition.Code(r.Int16()), End: log.Offset(r.Int64())}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *CommittedEndResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Int64(&m.End)
 }

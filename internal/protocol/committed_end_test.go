@@ -26,10 +26,10 @@ func TestMessagesOfReadsThatSkipTransactionsStayCompatible(t *testing.T) {
 	verdictResp := txn.VerdictResponse{Code: partition.NotCoordinator, Committing: true}
 	lookup := keylookup.Request{ID: id, MinOffset: keylookup.HighWatermark, Keys: [][]byte{{8}}, SkipUndecided: true}
 	wiretest.StayCompatible(t, "testdata/committed_end.txt",
-		roundTrip(t, wiretest.Of("CommittedEndRequest", endReq, decodeCommittedEndRequest), endReq),
-		roundTrip(t, wiretest.Of("CommittedEndResponse", endResp, decodeCommittedEndResponse), endResp),
-		roundTrip(t, wiretest.Of("VerdictRequest", verdictReq, txn.DecodeVerdictRequest), verdictReq),
-		roundTrip(t, wiretest.Of("VerdictResponse", verdictResp, txn.DecodeVerdictResponse), verdictResp),
-		roundTrip(t, wiretest.Of("LookupWithSkipUndecided", lookup, keylookup.DecodeRequest), lookup),
+		roundTrip(t, wiretest.Of("CommittedEndRequest", endReq), endReq),
+		roundTrip(t, wiretest.Of("CommittedEndResponse", endResp), endResp),
+		roundTrip(t, wiretest.Of("VerdictRequest", verdictReq), verdictReq),
+		roundTrip(t, wiretest.Of("VerdictResponse", verdictResp), verdictResp),
+		roundTrip(t, wiretest.Of("LookupWithSkipUndecided", lookup), lookup),
 	)
 }

@@ -12,18 +12,12 @@ type EnvelopeRequest struct {
 	Head         []byte
 }
 
-// Encode appends m to w.
-func (m *EnvelopeRequest) Encode(w *wire.Writer) {
-	w.String(m.User)
-	w.String(m.Remote)
-	w.Uint8(uint8(m.Kind))
-	w.Blob(m.Head)
-}
-
-func decodeEnvelopeRequest(head []byte) (EnvelopeRequest, error) {
-	r := wire.NewReader(head)
-	m := EnvelopeRequest{User: r.String(len(head)), Remote: r.String(len(head)), Kind: transport.Kind(r.Uint8()), Head: r.Blob(len(head))}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *EnvelopeRequest) Layout(c *wire.Codec) {
+	c.String(&m.User, wire.NoLimit)
+	c.String(&m.Remote, wire.NoLimit)
+	c.Uint8(&m.Kind)
+	c.Blob(&m.Head, wire.NoLimit)
 }
 
 // EnvelopeResponse is the response of [Envelope].
@@ -32,14 +26,8 @@ type EnvelopeResponse struct {
 	Head   []byte
 }
 
-// Encode appends m to w.
-func (m *EnvelopeResponse) Encode(w *wire.Writer) {
-	w.Bool(m.Served)
-	w.Blob(m.Head)
-}
-
-func decodeEnvelopeResponse(head []byte) (EnvelopeResponse, error) {
-	r := wire.NewReader(head)
-	m := EnvelopeResponse{Served: r.Bool(), Head: r.Blob(len(head))}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *EnvelopeResponse) Layout(c *wire.Codec) {
+	c.Bool(&m.Served)
+	c.Blob(&m.Head, wire.NoLimit)
 }

@@ -15,27 +15,13 @@ type SyncRequest struct {
 	Resource  acl.Resource
 }
 
-const syncPermissionFieldTag = 1
-
-// Encode appends m to w.
-func (m *SyncRequest) Encode(w *wire.Writer) {
-	if m.Operation != 0 {
-		w.Field(syncPermissionFieldTag, func(w *wire.Writer) {
-			w.Uint8(uint8(m.Operation))
-			w.Uint8(uint8(m.Resource.Type))
-			w.String(m.Resource.Name)
-		})
-	}
-}
-
-func decodeSyncRequest(head []byte) (m SyncRequest, err error) {
-	err = wire.NewReader(head).Rest(func(field int, r *wire.Reader) {
-		if field == syncPermissionFieldTag {
-			m.Operation = acl.Operation(r.Uint8())
-			m.Resource = acl.Resource{Type: acl.ResourceType(r.Uint8()), Name: r.String(math.MaxInt16)}
-		}
+// Layout implements [wire.Message].
+func (m *SyncRequest) Layout(c *wire.Codec) {
+	c.FieldIf(1, m.Operation != 0, func() {
+		c.Uint8(&m.Operation)
+		c.Uint8(&m.Resource.Type)
+		c.String(&m.Resource.Name, math.MaxInt16)
 	})
-	return m, err
 }
 
 // PingRequest is the request of [Ping].
@@ -44,29 +30,8 @@ type PingRequest struct {
 	Suspect partition.BrokerID
 }
 
-// pingSuspectFieldTag is the tag of PingRequest.Suspect on the wire.
-const pingSuspectFieldTag = 1
-
-// Encode appends m to w.
-func (m *PingRequest) Encode(w *wire.Writer) {
-	if m.Suspect != partition.NoBroker {
-		w.Field(pingSuspectFieldTag, func(w *wire.Writer) { w.Int32(int32(m.Suspect)) })
-	}
-}
-
-// decodePingRequest accepts any head.
-func decodePingRequest(head []byte) (PingRequest, error) {
-	var m PingRequest
-	err := wire.NewReader(head).Rest(func(field int, r *wire.Reader) {
-		if field == pingSuspectFieldTag {
-			m.Suspect = partition.BrokerID(r.Int32())
-		}
-	})
-	if err != nil {
-		m = PingRequest{}
-	}
-	return m, nil
-}
+// Layout implements [wire.Message].
+func (m *PingRequest) Layout(c *wire.Codec) { c.Field(1, func() { c.Int32(&m.Suspect) }) }
 
 // PingResponse is the response of [Ping].
 type PingResponse struct {
@@ -75,20 +40,10 @@ type PingResponse struct {
 	Listening bool
 }
 
-// pingListeningFieldTag is the tag of PingResponse.Listening on the wire.
-const pingListeningFieldTag = 1
-
-// Encode appends m to w.
-func (m *PingResponse) Encode(w *wire.Writer) {
-	w.Field(pingListeningFieldTag, func(w *wire.Writer) { w.Bool(m.Listening) })
-}
-
-func decodePingResponse(head []byte) (PingResponse, error) {
-	m := PingResponse{Listening: true}
-	err := wire.NewReader(head).Rest(func(field int, content *wire.Reader) {
-		if field == pingListeningFieldTag {
-			m.Listening = content.Bool()
-		}
-	})
-	return m, err
+// Layout implements [wire.Message].
+func (m *PingResponse) Layout(c *wire.Codec) {
+	if c.Decoding() {
+		m.Listening = true
+	}
+	c.FieldIf(1, true, func() { c.Bool(&m.Listening) })
 }

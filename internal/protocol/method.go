@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/transport"
@@ -32,40 +33,23 @@ type Method[Req, Resp any] struct {
 	// copied to the request's [transport.Frame.Bulk].
 	CarriesBatches bool
 
-	// DecodeRequest and DecodeResponse decode the head of a frame.
-	DecodeRequest  func(head []byte) (Req, error)
-	DecodeResponse func(head []byte) (Resp, error)
-
-	encodeRequest  func(*Req, *wire.Writer)
-	encodeResponse func(*Resp, *wire.Writer)
+	requests  coder[Req]
+	responses coder[Resp]
 }
 
-// encodable is satisfied by *M if the message type M has an Encode method.
-type encodable[M any] interface {
-	*M
-	Encode(*wire.Writer)
-}
-
-// declareMethod returns a new method and adds it to [Methods]. The message types are inferred from
-// the decoders, and are encoded by their Encode methods.
-func declareMethod[Req, Resp any, PReq encodable[Req], PResp encodable[Resp]](
-	kind transport.Kind, name string, decodeRequest func([]byte) (Req, error), decodeResponse func([]byte) (Resp, error),
-) *Method[Req, Resp] {
+// declareMethod returns a new method and adds it to [Methods].
+func declareMethod[Req, Resp any, PReq wire.MessageOf[Req], PResp wire.MessageOf[Resp]](kind transport.Kind, name string) *Method[Req, Resp] {
 	d := Descriptor{Kind: kind, Name: name}
 	declaredMethods = append(declaredMethods, d)
-	return newMethod[Req, Resp, PReq, PResp](d, decodeRequest, decodeResponse)
+	return newMethod[Req, Resp, PReq, PResp](d)
 }
 
 // newMethod returns a method without declaring it, for other message types of a declared kind.
-func newMethod[Req, Resp any, PReq encodable[Req], PResp encodable[Resp]](
-	d Descriptor, decodeRequest func([]byte) (Req, error), decodeResponse func([]byte) (Resp, error),
-) *Method[Req, Resp] {
+func newMethod[Req, Resp any, PReq wire.MessageOf[Req], PResp wire.MessageOf[Resp]](d Descriptor) *Method[Req, Resp] {
 	return &Method[Req, Resp]{
-		Descriptor:     d,
-		DecodeRequest:  decodeRequest,
-		DecodeResponse: decodeResponse,
-		encodeRequest:  func(req *Req, w *wire.Writer) { PReq(req).Encode(w) },
-		encodeResponse: func(resp *Resp, w *wire.Writer) { PResp(resp).Encode(w) },
+		Descriptor: d,
+		requests:   coder[Req]{layout: func(req *Req, c *wire.Codec) { PReq(req).Layout(c) }},
+		responses:  coder[Resp]{layout: func(resp *Resp, c *wire.Codec) { PResp(resp).Layout(c) }},
 	}
 }
 
@@ -77,23 +61,64 @@ func (m *Method[Req, Resp]) markCarriesBatches() *Method[Req, Resp] {
 
 // RequestFrame returns the frame that carries req.
 func (m *Method[Req, Resp]) RequestFrame(req Req) transport.Frame {
-	return transport.Frame{Kind: m.Kind, Head: encode(req, m.encodeRequest), Bulk: m.CarriesBatches}
+	return transport.Frame{Kind: m.Kind, Head: m.requests.encode(req), Bulk: m.CarriesBatches}
 }
 
 // ResponseFrame returns the frame that carries resp and its record batches, if it has any.
 func (m *Method[Req, Resp]) ResponseFrame(resp Resp, data [][]byte) transport.Frame {
-	return transport.Frame{Kind: m.Kind, Head: encode(resp, m.encodeResponse), Data: data}
+	return transport.Frame{Kind: m.Kind, Head: m.responses.encode(resp), Data: data}
 }
 
-func encode[M any](message M, encoder func(*M, *wire.Writer)) []byte {
-	// The message and the writer both escape through the indirect call. One struct makes that a
-	// single allocation, which also holds the encoding of a short message.
-	state := struct {
-		message M
-		w       wire.Writer
-		buf     [64]byte
-	}{message: message}
-	state.w = *wire.NewWriter(state.buf[:0])
-	encoder(&state.message, &state.w)
-	return state.w.Bytes()
+// DecodeRequest decodes the head of a request.
+func (m *Method[Req, Resp]) DecodeRequest(head []byte) (Req, error) { return m.requests.decode(head) }
+
+// DecodeResponse decodes the head of a response.
+func (m *Method[Req, Resp]) DecodeResponse(head []byte) (Resp, error) {
+	return m.responses.decode(head)
+}
+
+// A coder encodes and decodes one type of message. The arguments of its layout escape through the indirect
+// call, so it keeps them in a pool.
+type coder[M any] struct {
+	layout    func(*M, *wire.Codec)
+	arguments sync.Pool // of zero *layoutArguments[M]
+}
+
+type layoutArguments[M any] struct {
+	message M
+	w       wire.Writer
+	r       wire.Reader
+}
+
+// shortHeadBytes is enough for the head of a produce request or its response.
+const shortHeadBytes = 64
+
+func (c *coder[M]) encode(message M) []byte {
+	args := c.borrow()
+	args.message, args.w = message, *wire.NewWriter(make([]byte, 0, shortHeadBytes))
+	c.layout(&args.message, args.w.Codec())
+	head := args.w.Bytes()
+	c.release(args)
+	return head
+}
+
+func (c *coder[M]) decode(head []byte) (M, error) {
+	args := c.borrow()
+	args.r = *wire.NewReader(head)
+	c.layout(&args.message, args.r.Codec())
+	message, err := args.message, args.r.Finish()
+	c.release(args)
+	return message, err
+}
+
+func (c *coder[M]) borrow() *layoutArguments[M] {
+	if args, ok := c.arguments.Get().(*layoutArguments[M]); ok {
+		return args
+	}
+	return new(layoutArguments[M])
+}
+
+func (c *coder[M]) release(args *layoutArguments[M]) {
+	*args = layoutArguments[M]{}
+	c.arguments.Put(args)
 }

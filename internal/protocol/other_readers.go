@@ -11,20 +11,10 @@ type OtherReadersRequest struct {
 	Topics []string
 }
 
-// Encode appends m to w.
-func (m *OtherReadersRequest) Encode(w *wire.Writer) {
-	w.String(m.Group)
-	w.Count(len(m.Topics))
-	for _, topic := range m.Topics {
-		w.String(topic)
-	}
-}
-
-func decodeOtherReadersRequest(head []byte) (OtherReadersRequest, error) {
-	r := wire.NewReader(head)
-	m := OtherReadersRequest{Group: r.String(len(head))}
-	m.Topics = wire.List(r, maxOtherReadersTopics, 1, func() string { return r.String(len(head)) })
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *OtherReadersRequest) Layout(c *wire.Codec) {
+	c.String(&m.Group, wire.NoLimit)
+	c.Strings(&m.Topics, maxOtherReadersTopics, wire.NoLimit)
 }
 
 // maxOtherReadersTopics bounds the memory of a decoded message.
@@ -43,23 +33,12 @@ type OtherReader struct {
 	Group string         // such a group; empty if the client may not describe it
 }
 
-// Encode appends m to w.
-func (m *OtherReadersResponse) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.Count(len(m.Readers))
-	for _, reader := range m.Readers {
-		w.Int16(int16(reader.Code))
-		w.Bool(reader.Found)
-		w.String(reader.Group)
+// Layout implements [wire.Message].
+func (m *OtherReadersResponse) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	for reader := range c.List(&m.Readers, maxOtherReadersTopics, 2+1+1) {
+		c.Int16(&reader.Code)
+		c.Bool(&reader.Found)
+		c.String(&reader.Group, wire.NoLimit)
 	}
-}
-
-func decodeOtherReadersResponse(head []byte) (OtherReadersResponse, error) {
-	const minReaderSize = 4
-	r := wire.NewReader(head)
-	m := OtherReadersResponse{Code: partition.Code(r.Int16())}
-	m.Readers = wire.List(r, maxOtherReadersTopics, minReaderSize, func() OtherReader {
-		return OtherReader{Code: partition.Code(r.Int16()), Found: r.Bool(), Group: r.String(len(head))}
-	})
-	return m, r.Rest(nil)
 }

@@ -27,150 +27,150 @@ import (
 var (
 	// Metadata returns a plain image, which is all that the adapter for Apache Kafka serves. It can wait for a version
 	// newer than the client's.
-	Metadata = declareMethod(32, "Metadata", partition.DecodeMetadataRequest, partition.DecodeImage)
+	Metadata = declareMethod[partition.MetadataRequest, partition.Image](32, "Metadata")
 	// MetadataPoll is Metadata with the optional fields by which a client gets only the changes. Brokers require them.
-	MetadataPoll = newMethod(Metadata.Descriptor, delta.DecodePoll, delta.DecodeUpdate)
+	MetadataPoll = newMethod[delta.Poll, delta.Update](Metadata.Descriptor)
 	// Ping checks that a broker is reachable.
-	Ping = declareMethod(52, "Ping", decodePingRequest, decodePingResponse)
+	Ping = declareMethod[PingRequest, PingResponse](52, "Ping")
 	// BrokerStatus returns the state that only the broker itself knows, such as its free disk space.
-	BrokerStatus = declareMethod(58, "BrokerStatus", decodeBrokerStatusRequest, decodeBrokerStatusResponse)
+	BrokerStatus = declareMethod[BrokerStatusRequest, BrokerStatusResponse](58, "BrokerStatus")
 	// ReportBackup tells a broker the state of a backup, which it then includes in its status.
-	ReportBackup = declareMethod(70, "ReportBackup", decodeBackupReport, decodeBackupResponse)
+	ReportBackup = declareMethod[BackupReport, BackupResponse](70, "ReportBackup")
 	// DescribeACLs returns the cluster's ACLs and super users.
-	DescribeACLs = declareMethod(82, "DescribeACLs", decodeDescribeACLsRequest, decodeDescribeACLsResponse)
+	DescribeACLs = declareMethod[DescribeACLsRequest, DescribeACLsResponse](82, "DescribeACLs")
 )
 
 // Requests to the leader of a partition.
 var (
 	// Produce appends the one batch in the request's Frame.Data.
-	Produce = declareMethod(34, "Produce", partition.DecodeProduceRequest, partition.DecodeProduceResponse).markCarriesBatches()
+	Produce = declareMethod[partition.ProduceRequest, partition.ProduceResponse](34, "Produce").markCarriesBatches()
 	// ProduceIf is Produce on the condition that the partition ends at an offset.
-	ProduceIf = declareMethod(65, "ProduceIf", partition.DecodeProduceIfRequest, partition.DecodeProduceIfResponse).markCarriesBatches()
+	ProduceIf = declareMethod[partition.ProduceIfRequest, partition.ProduceIfResponse](65, "ProduceIf").markCarriesBatches()
 	// ProduceMany appends one batch to each of several partitions, which may remain pending.
-	ProduceMany = declareMethod(92, "ProduceMany", multiproduce.DecodeRequest, multiproduce.DecodeResponse).markCarriesBatches()
+	ProduceMany = declareMethod[multiproduce.Request, multiproduce.Response](92, "ProduceMany").markCarriesBatches()
 	// AwaitProduce waits for the pending parts of a ProduceMany request. It is bulk traffic like that request.
-	AwaitProduce = declareMethod(93, "AwaitProduce", multiproduce.DecodeAwaitRequest, multiproduce.DecodeResponse).markCarriesBatches()
+	AwaitProduce = declareMethod[multiproduce.AwaitRequest, multiproduce.Response](93, "AwaitProduce").markCarriesBatches()
 	// Read is a fetch without a session. The response's Frame.Data has one entry per partition.
-	Read = declareMethod(35, "Read", partition.DecodeReadRequest, partition.DecodeReadResponse).markCarriesBatches()
+	Read = declareMethod[partition.ReadRequest, partition.ReadResponse](35, "Read").markCarriesBatches()
 	// ReadSession is a fetch that opens, continues or closes a fetch session. The response's
 	// Frame.Data has one entry per partition in the response.
-	ReadSession = declareMethod(53, "ReadSession", partition.DecodeSessionRequest, partition.DecodeSessionResponse).markCarriesBatches()
+	ReadSession = declareMethod[partition.SessionRequest, partition.SessionResponse](53, "ReadSession").markCarriesBatches()
 	// PartitionInfo returns the offsets of a partition and the progress of its followers.
-	PartitionInfo = declareMethod(36, "PartitionInfo", partition.DecodeInfoRequest, partition.DecodeInfoResponse)
+	PartitionInfo = declareMethod[partition.InfoRequest, partition.InfoResponse](36, "PartitionInfo")
 	// FindTime returns the first offset at or after a timestamp.
-	FindTime = declareMethod(41, "FindTime", partition.DecodeFindTimeRequest, partition.DecodeFindTimeResponse)
+	FindTime = declareMethod[partition.FindTimeRequest, partition.FindTimeResponse](41, "FindTime")
 	// FindMaxTime returns the offset of the record with the greatest timestamp.
-	FindMaxTime = declareMethod(63, "FindMaxTime", partition.DecodeFindMaxTimeRequest, partition.DecodeFindTimeResponse)
+	FindMaxTime = declareMethod[partition.FindMaxTimeRequest, partition.FindTimeResponse](63, "FindMaxTime")
 	// LookUpKeys returns the latest committed records of some keys. It is bulk traffic, although they travel in the head.
-	LookUpKeys = declareMethod(88, "LookUpKeys", keylookup.DecodeRequest, keylookup.DecodeResponse).markCarriesBatches()
+	LookUpKeys = declareMethod[keylookup.Request, keylookup.Response](88, "LookUpKeys").markCarriesBatches()
 	// ReadKeyHistory returns the committed records of one key. It is bulk traffic too.
-	ReadKeyHistory = declareMethod(94, "ReadKeyHistory", keyhistory.DecodeRequest, keyhistory.DecodeResponse).markCarriesBatches()
+	ReadKeyHistory = declareMethod[keyhistory.Request, keyhistory.Response](94, "ReadKeyHistory").markCarriesBatches()
 	// FindCommittedEnd returns how far a reader must read if it ignores the transactions without a verdict.
-	FindCommittedEnd = declareMethod(90, "FindCommittedEnd", decodeCommittedEndRequest, decodeCommittedEndResponse)
+	FindCommittedEnd = declareMethod[CommittedEndRequest, CommittedEndResponse](90, "FindCommittedEnd")
 	// CountHeld returns how many unhandled records some limits would delete, whichever groups the client may describe.
-	CountHeld = declareMethod(95, "CountHeld", partition.DecodeCountHeldRequest, partition.DecodeCountHeldResponse)
+	CountHeld = declareMethod[partition.CountHeldRequest, partition.CountHeldResponse](95, "CountHeld")
 	// DeleteBefore deletes the records below an offset.
-	DeleteBefore = declareMethod(42, "DeleteBefore", partition.DecodeDeleteBeforeRequest, partition.DecodeDeleteBeforeResponse)
+	DeleteBefore = declareMethod[partition.DeleteBeforeRequest, partition.DeleteBeforeResponse](42, "DeleteBefore")
 	// Repair lists the damaged ranges of a sole replica, or replaces one by the batches in the request's Frame.Data.
-	Repair = declareMethod(81, "Repair", repair.DecodeRequest, repair.DecodeResponse).markCarriesBatches()
+	Repair = declareMethod[repair.Request, repair.Response](81, "Repair").markCarriesBatches()
 )
 
 // Requests to a group coordinator.
 var (
 	// GroupHeartbeat joins a group, stays in it or leaves it.
-	GroupHeartbeat = declareMethod(37, "GroupHeartbeat", group.DecodeHeartbeatRequest, group.DecodeHeartbeatResponse)
+	GroupHeartbeat = declareMethod[group.HeartbeatRequest, group.HeartbeatResponse](37, "GroupHeartbeat")
 	// ClassicGroup forwards a request of Kafka's classic group protocol.
-	ClassicGroup = declareMethod(64, "ClassicGroup", classic.DecodeRequest, classic.DecodeResponse)
+	ClassicGroup = declareMethod[classic.Request, classic.Response](64, "ClassicGroup")
 	// ShareGroup forwards a heartbeat or an admin request of a share group.
-	ShareGroup = declareMethod(86, "ShareGroup", share.DecodeRequest, share.DecodeResponse)
+	ShareGroup = declareMethod[share.Request, share.Response](86, "ShareGroup")
 	// ShareFetch acknowledges and acquires records of a share group. The response's Frame.Data has one entry per partition.
-	ShareFetch = declareMethod(87, "ShareFetch", share.DecodeFetchRequest, share.DecodeFetchResponse).markCarriesBatches()
+	ShareFetch = declareMethod[share.FetchRequest, share.FetchResponse](87, "ShareFetch").markCarriesBatches()
 	// Commit commits offsets for a group.
-	Commit = declareMethod(38, "Commit", offsets.DecodeCommitRequest, offsets.DecodeCommitResponse)
+	Commit = declareMethod[offsets.CommitRequest, offsets.CommitResponse](38, "Commit")
 	// FetchOffsets returns the committed offsets of a group.
-	FetchOffsets = declareMethod(39, "FetchOffsets", offsets.DecodeFetchRequest, offsets.DecodeFetchResponse)
+	FetchOffsets = declareMethod[offsets.FetchRequest, offsets.FetchResponse](39, "FetchOffsets")
 	// DescribeGroup returns the members and committed offsets of a group.
-	DescribeGroup = declareMethod(40, "DescribeGroup", group.DecodeDescribeRequest, group.DecodeDescribeResponse)
+	DescribeGroup = declareMethod[group.DescribeRequest, group.DescribeResponse](40, "DescribeGroup")
 	// ListGroups returns the groups stored in one partition of the offsets topic.
-	ListGroups = declareMethod(50, "ListGroups", group.DecodeListRequest, group.DecodeListResponse)
+	ListGroups = declareMethod[group.ListRequest, group.ListResponse](50, "ListGroups")
 	// FindOtherReaders reports whether any other group reads some topics, even one that the client may not describe.
-	FindOtherReaders = declareMethod(89, "FindOtherReaders", decodeOtherReadersRequest, decodeOtherReadersResponse)
+	FindOtherReaders = declareMethod[OtherReadersRequest, OtherReadersResponse](89, "FindOtherReaders")
 )
 
 // Requests to the controller.
 var (
 	// SyncMetadata returns a metadata offset that covers every change committed before the request.
-	SyncMetadata = declareMethod(51, "SyncMetadata", decodeSyncRequest, partition.DecodeChangeResponse)
+	SyncMetadata = declareMethod[SyncRequest, partition.ChangeResponse](51, "SyncMetadata")
 
 	// CreateTopic creates a topic.
-	CreateTopic = declareMethod(60, "CreateTopic", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	CreateTopic = declareMethod[partition.CreateTopicRequest, partition.CreateTopicResponse](60, "CreateTopic")
 	// AlterTopic changes the configuration of a topic.
-	AlterTopic = declareMethod(61, "AlterTopic", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	AlterTopic = declareMethod[partition.AlterTopicRequest, partition.ChangeResponse](61, "AlterTopic")
 	// ReplaceTopicConfig replaces the whole configuration of a topic, unless it has changed meanwhile.
-	ReplaceTopicConfig = declareMethod(62, "ReplaceTopicConfig", partition.DecodeReplaceTopicConfigRequest, partition.DecodeChangeResponse)
+	ReplaceTopicConfig = declareMethod[partition.ReplaceTopicConfigRequest, partition.ChangeResponse](62, "ReplaceTopicConfig")
 	// AddPartitions raises the partition count of a topic.
-	AddPartitions = declareMethod(44, "AddPartitions", partition.DecodeAddPartitionsRequest, partition.DecodeChangeResponse)
+	AddPartitions = declareMethod[partition.AddPartitionsRequest, partition.ChangeResponse](44, "AddPartitions")
 	// DeleteTopic deletes a topic.
-	DeleteTopic = declareMethod(43, "DeleteTopic", partition.DecodeDeleteTopicRequest, partition.DecodeChangeResponse)
+	DeleteTopic = declareMethod[partition.DeleteTopicRequest, partition.ChangeResponse](43, "DeleteTopic")
 
 	// Reassign starts or cancels the reassignment of a partition's replicas.
-	Reassign = declareMethod(46, "Reassign", partition.DecodeReassignRequest, partition.DecodeChangeResponse)
+	Reassign = declareMethod[partition.ReassignRequest, partition.ChangeResponse](46, "Reassign")
 	// TransferLeader moves the leadership of a partition to another in-sync replica.
-	TransferLeader = declareMethod(47, "TransferLeader", partition.DecodeTransferRequest, partition.DecodeChangeResponse)
+	TransferLeader = declareMethod[partition.TransferRequest, partition.ChangeResponse](47, "TransferLeader")
 	// ElectUnclean runs an unclean leader election.
-	ElectUnclean = declareMethod(48, "ElectUnclean", partition.DecodeElectRequest, partition.DecodeChangeResponse)
+	ElectUnclean = declareMethod[partition.ElectRequest, partition.ChangeResponse](48, "ElectUnclean")
 	// ChangeVoters adds or removes a voter of the metadata quorum.
-	ChangeVoters = declareMethod(49, "ChangeVoters", partition.DecodeVoterRequest, partition.DecodeChangeResponse)
+	ChangeVoters = declareMethod[partition.VoterRequest, partition.ChangeResponse](49, "ChangeVoters")
 	// Resize starts, changes or cancels a resize of the cluster.
-	Resize = declareMethod(59, "Resize", partition.DecodeResizeRequest, partition.DecodeChangeResponse)
+	Resize = declareMethod[partition.ResizeRequest, partition.ChangeResponse](59, "Resize")
 	// RemoveBroker unregisters a broker.
-	RemoveBroker = declareMethod(55, "RemoveBroker", partition.DecodeRemoveBrokerRequest, partition.DecodeChangeResponse)
+	RemoveBroker = declareMethod[partition.RemoveBrokerRequest, partition.ChangeResponse](55, "RemoveBroker")
 	// FinalizeUpgrade raises the metadata level.
-	FinalizeUpgrade = declareMethod(85, "FinalizeUpgrade", upgrade.DecodeFinalizeRequest, partition.DecodeChangeResponse)
+	FinalizeUpgrade = declareMethod[upgrade.FinalizeRequest, partition.ChangeResponse](85, "FinalizeUpgrade")
 	// ChangeACLs changes the ACLs, the super users or their enforcement.
-	ChangeACLs = declareMethod(83, "ChangeACLs", acl.DecodeChangeRequest, partition.DecodeChangeResponse)
+	ChangeACLs = declareMethod[acl.ChangeRequest, partition.ChangeResponse](83, "ChangeACLs")
 )
 
 // Requests of a restore, in the order of their use.
 var (
 	// RestoreTopic asks the controller to create a topic with a given ID and a restore mark.
-	RestoreTopic = declareMethod(66, "RestoreTopic", partition.DecodeRestoreTopicRequest, partition.DecodeChangeResponse)
+	RestoreTopic = declareMethod[partition.RestoreTopicRequest, partition.ChangeResponse](66, "RestoreTopic")
 	// Load asks a leader to append the batches in the request's Frame.Data at their own offsets.
-	Load = declareMethod(67, "Load", partition.DecodeLoadRequest, partition.DecodeLoadResponse).markCarriesBatches()
+	Load = declareMethod[partition.LoadRequest, partition.LoadResponse](67, "Load").markCarriesBatches()
 	// CommitRestored asks a group coordinator to commit offsets for marked topics.
-	CommitRestored = declareMethod(68, "CommitRestored", offsets.DecodeRestoreRequest, offsets.DecodeCommitResponse)
+	CommitRestored = declareMethod[offsets.RestoreRequest, offsets.CommitResponse](68, "CommitRestored")
 	// FinishRestore asks the controller to remove a restore mark from all its topics.
-	FinishRestore = declareMethod(69, "FinishRestore", partition.DecodeFinishRestoreRequest, partition.DecodeChangeResponse)
+	FinishRestore = declareMethod[partition.FinishRestoreRequest, partition.ChangeResponse](69, "FinishRestore")
 )
 
 // Requests of transactions. They go to the coordinator of the transactional ID, unless noted.
 var (
 	// InitTransactions makes the sender the owner of a transactional ID.
-	InitTransactions = declareMethod(71, "InitTransactions", txn.DecodeInitRequest, txn.DecodeInitResponse)
+	InitTransactions = declareMethod[txn.InitRequest, txn.InitResponse](71, "InitTransactions")
 	// JoinTransaction adds participants to a transaction, or checks that they have been added.
-	JoinTransaction = declareMethod(72, "JoinTransaction", txn.DecodeJoinRequest, txn.DecodeJoinResponse)
+	JoinTransaction = declareMethod[txn.JoinRequest, txn.JoinResponse](72, "JoinTransaction")
 	// CommitInTransaction asks a group's coordinator to store offsets as part of a transaction.
-	CommitInTransaction = declareMethod(73, "CommitInTransaction", txn.DecodeCommitRequest, txn.DecodeResponse)
+	CommitInTransaction = declareMethod[txn.CommitRequest, txn.Response](73, "CommitInTransaction")
 	// EndTransaction commits or aborts a transaction.
-	EndTransaction = declareMethod(74, "EndTransaction", txn.DecodeEndRequest, txn.DecodeEndResponse)
+	EndTransaction = declareMethod[txn.EndRequest, txn.EndResponse](74, "EndTransaction")
 	// ListTransactions describes the transactional IDs in one partition of the offsets topic.
-	ListTransactions = declareMethod(75, "ListTransactions", txn.DecodeListRequest, txn.DecodeListResponse)
+	ListTransactions = declareMethod[txn.ListRequest, txn.ListResponse](75, "ListTransactions")
 	// AbortTransaction aborts a transaction on behalf of an operator.
-	AbortTransaction = declareMethod(76, "AbortTransaction", txn.DecodeAbortRequest, txn.DecodeResponse)
+	AbortTransaction = declareMethod[txn.AbortRequest, txn.Response](76, "AbortTransaction")
 	// HoldCommits delays the commit verdicts in one partition of the offsets topic for a backup.
-	HoldCommits = declareMethod(80, "HoldCommits", txn.DecodeHoldRequest, txn.DecodeHoldResponse)
+	HoldCommits = declareMethod[txn.HoldRequest, txn.HoldResponse](80, "HoldCommits")
 
 	// MarkTransaction delivers a verdict to the leader of a partition or the coordinator of a group.
-	MarkTransaction = declareMethod(78, "MarkTransaction", txn.DecodeMarkRequest, txn.DecodeResponse)
+	MarkTransaction = declareMethod[txn.MarkRequest, txn.Response](78, "MarkTransaction")
 	// ResolveTransaction asks whether a participant is still to get a marker.
-	ResolveTransaction = declareMethod(79, "ResolveTransaction", txn.DecodeOrphanRequest, txn.DecodeResolveResponse)
+	ResolveTransaction = declareMethod[txn.OrphanRequest, txn.ResolveResponse](79, "ResolveTransaction")
 	// CheckVerdict asks whether an open transaction has committed.
-	CheckVerdict = declareMethod(91, "CheckVerdict", txn.DecodeVerdictRequest, txn.DecodeVerdictResponse)
+	CheckVerdict = declareMethod[txn.VerdictRequest, txn.VerdictResponse](91, "CheckVerdict")
 )
 
 // Envelope carries a client request that a broker makes for a user whom it has authenticated, as in Kafka's
 // KIP-590. The receiver applies that user's ACLs. Frame.Data is that of the inner request or response.
-var Envelope = declareMethod(84, "Envelope", decodeEnvelopeRequest, decodeEnvelopeResponse)
+var Envelope = declareMethod[EnvelopeRequest, EnvelopeResponse](84, "Envelope")
 
 // ForBrokersOnly reports whether clients may not send frames of a kind.
 func ForBrokersOnly(k transport.Kind) bool {

@@ -35,24 +35,24 @@ func FuzzChangeRequest(f *testing.F) {
 	(&ChangeRequest{Seen: 7, Restore: true, Sender: &alice, Change: Change{
 		Create: []Entry{allow(Read, "r..."), deny(All, "*").from("::1")}, Delete: []Entry{allow(Write, "x")},
 		AddSuperUsers: []string{"User:b", "User:a", "User:b"}, RemoveSuperUsers: []string{"User:a"}, Enforce: new(true),
-	}}).Encode(&w)
+	}}).Layout(w.Codec())
 	f.Add(w.Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		DecodePolicy(wire.NewReader(b)).AllowsAny(alice, Read, Topic) // must not panic
-		req, err := DecodeChangeRequest(b)
+		wire.NewReader(b).Read(LayOutPolicy).AllowsAny(alice, Read, Topic) // must not panic
+		req, err := wire.Decode[ChangeRequest](b)
 		if err != nil {
 			return
 		}
 		var request, policy wire.Writer
-		req.Encode(&request)
-		again, err := DecodeChangeRequest(request.Bytes())
+		req.Layout(request.Codec())
+		again, err := wire.Decode[ChangeRequest](request.Bytes())
 		require.NoError(t, err)
 		require.Equal(t, req, again)
 
 		p := New(req.Change)
 		_ = p.Check(alice, Read, Resource{Topic, "rides"})
-		p.Encode(&policy)
-		require.Equal(t, p, DecodePolicy(wire.NewReader(policy.Bytes())))
+		policy.Write(p, LayOutPolicy)
+		require.Equal(t, p, wire.NewReader(policy.Bytes()).Read(LayOutPolicy))
 		require.LessOrEqual(t, len(policy.Bytes()), p.size+7)
 		require.Zero(t, p.Apply(Change{Delete: p.Entries(), RemoveSuperUsers: p.SuperUsers()}).size)
 	})

@@ -15,73 +15,44 @@ const (
 	minEncodedEntrySize = 7
 )
 
-// Encode appends p to w. Policies with the same content have the same encoding.
-func (p *Policy) Encode(w *wire.Writer) {
-	w.Bool(p.Enforced())
-	encodePrincipals(w, p.SuperUsers())
-	encodeEntries(w, p.Entries())
-}
-
-// DecodePolicy is the inverse of [Policy.Encode]. The result is never nil.
-func DecodePolicy(r *wire.Reader) *Policy {
-	return New(Change{Enforce: new(r.Bool()), AddSuperUsers: decodePrincipals(r), Create: decodeEntries(r)})
-}
-
-// Encode appends c to w.
-func (c Change) Encode(w *wire.Writer) {
-	encodeEntries(w, c.Create)
-	encodeEntries(w, c.Delete)
-	encodePrincipals(w, c.AddSuperUsers)
-	encodePrincipals(w, c.RemoveSuperUsers)
-	w.Bool(c.Enforce != nil)
-	if c.Enforce != nil {
-		w.Bool(*c.Enforce)
+// LayOutPolicy codes a policy. Policies with the same content have the same encoding. A decoded one is never nil.
+func LayOutPolicy(p **Policy, c *wire.Codec) {
+	content := Change{Enforce: new((*p).Enforced()), AddSuperUsers: (*p).SuperUsers(), Create: (*p).Entries()}
+	c.Bool(content.Enforce)
+	layOutPrincipals(&content.AddSuperUsers, c)
+	layOutEntries(&content.Create, c)
+	if c.Decoding() {
+		*p = New(content)
 	}
 }
 
-// DecodeChange is the inverse of [Change.Encode]. It does not validate the change.
-func DecodeChange(r *wire.Reader) Change {
-	c := Change{Create: decodeEntries(r), Delete: decodeEntries(r), AddSuperUsers: decodePrincipals(r), RemoveSuperUsers: decodePrincipals(r)}
-	if r.Bool() {
-		c.Enforce = new(r.Bool())
-	}
-	return c
-}
-
-func encodePrincipals(w *wire.Writer, principals []string) {
-	w.Count(len(principals))
-	for _, p := range principals {
-		w.String(p)
+// Layout implements [wire.Message]. It does not validate the change.
+func (c *Change) Layout(codec *wire.Codec) {
+	layOutEntries(&c.Create, codec)
+	layOutEntries(&c.Delete, codec)
+	layOutPrincipals(&c.AddSuperUsers, codec)
+	layOutPrincipals(&c.RemoveSuperUsers, codec)
+	if codec.HasValue(&c.Enforce) {
+		codec.Bool(c.Enforce)
 	}
 }
 
-func decodePrincipals(r *wire.Reader) []string {
-	return wire.List(r, maxListLength, 1, func() string { return r.String(MaxNameLength) })
+func layOutPrincipals(principals *[]string, c *wire.Codec) {
+	c.Strings(principals, maxListLength, MaxNameLength)
 }
 
-func encodeEntries(w *wire.Writer, entries []Entry) {
-	w.Count(len(entries))
-	for i := range entries {
-		entries[i].encode(w)
+func layOutEntries(entries *[]Entry, c *wire.Codec) {
+	for e := range c.List(entries, maxListLength, minEncodedEntrySize) {
+		e.layout(c)
 	}
 }
 
-func (e *Entry) encode(w *wire.Writer) {
-	w.String(e.Principal)
-	w.String(e.Host)
-	w.Uint8(uint8(e.Resource.Type))
-	w.String(e.Resource.Name)
-	w.Bool(e.Prefixed)
-	w.Uint8(uint8(e.Operation))
-	w.Bool(e.Deny)
-}
-
-func decodeEntries(r *wire.Reader) []Entry {
-	return wire.List(r, maxListLength, minEncodedEntrySize, func() Entry {
-		return Entry{
-			Principal: r.String(MaxNameLength), Host: r.String(MaxNameLength),
-			Resource: Resource{ResourceType(r.Uint8()), r.String(MaxNameLength)},
-			Prefixed: r.Bool(), Operation: Operation(r.Uint8()), Deny: r.Bool(),
-		}
-	})
+func (e *Entry) layout(c *wire.Codec) {
+	c.String(&e.Principal, MaxNameLength)
+	c.String(&e.Host, MaxNameLength)
+	c.Uint8(&e.Resource.Type)
+	c.String(&e.Resource.Name, MaxNameLength)
+	c.Bool(&e.Prefixed)
+	c.Uint8(&e.Operation)
+	c.Bool(&e.Deny)
 }

@@ -191,7 +191,7 @@ func (p *Policy) AppendRules(w *wire.Writer, c Caller, op Operation, t ResourceT
 		return
 	}
 	p.rules.findRule(c, op, t, func(r *rule) bool {
-		r.encode(w)
+		r.layout(w.Codec())
 		return false
 	})
 }

@@ -53,20 +53,10 @@ func (m *ChangeRequest) CheckLockout(old, next *Policy) error {
 	return fmt.Errorf("enforcement would lock this client out: %w; make it a super user first, or connect through a broker's admin socket", err)
 }
 
-// Encode appends m to w.
-func (m *ChangeRequest) Encode(w *wire.Writer) {
-	w.Int64(m.Seen)
-	m.Change.Encode(w)
-	w.Bool(m.Restore)
-	w.Bool(m.Sender != nil)
-}
-
-// DecodeChangeRequest is the inverse of [ChangeRequest.Encode].
-func DecodeChangeRequest(b []byte) (ChangeRequest, error) {
-	r := wire.NewReader(b)
-	m := ChangeRequest{Seen: r.Int64(), Change: DecodeChange(r), Restore: r.Bool()}
-	if r.Bool() {
-		m.Sender = new(Caller)
-	}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (m *ChangeRequest) Layout(c *wire.Codec) {
+	c.Int64(&m.Seen)
+	m.Change.Layout(c)
+	c.Bool(&m.Restore)
+	c.HasValue(&m.Sender)
 }

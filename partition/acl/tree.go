@@ -18,7 +18,7 @@ type rule struct {
 
 func newRule(e Entry) *rule {
 	var w wire.Writer
-	e.encode(&w)
+	e.layout(w.Codec())
 	return &rule{e, parseHost(e.Host), xxhash.Sum64(w.Bytes())}
 }
 

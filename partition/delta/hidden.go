@@ -43,27 +43,24 @@ func (h HiddenTopics) ContainsPrefix(prefix uint32) bool {
 	return false
 }
 
-func (h HiddenTopics) encode(w *wire.Writer) {
-	w.Bool(h != nil)
-	if h == nil {
+func layOutHiddenTopics(h *HiddenTopics, c *wire.Codec) {
+	isSet := *h != nil
+	c.Bool(&isSet)
+	if !isSet {
 		return
 	}
 	var digests []byte
-	for _, digest := range slices.SortedFunc(maps.Keys(h), compareDigests) {
+	for _, digest := range slices.SortedFunc(maps.Keys(*h), compareDigests) {
 		digests = append(digests, digest[:]...)
 	}
-	w.Blob(digests)
-}
-
-func decodeHiddenTopics(r *wire.Reader) HiddenTopics {
-	if !r.Bool() {
-		return nil
+	c.Blob(&digests, wire.NoLimit)
+	if !c.Decoding() {
+		return
 	}
-	h := make(HiddenTopics)
-	for b := range slices.Chunk(r.Blob(r.Left()), len(topicDigest{})) {
+	*h = make(HiddenTopics)
+	for b := range slices.Chunk(digests, len(topicDigest{})) {
 		var digest topicDigest
 		copy(digest[:], b)
-		h[digest] = true
+		(*h)[digest] = true
 	}
-	return h
 }

@@ -15,10 +15,10 @@ func FuzzHiddenTopics(f *testing.F) {
 		var in, out wire.Writer
 		in.Bool(true)
 		in.Blob(b)
-		hidden := decodeHiddenTopics(wire.NewReader(in.Bytes()))
+		hidden := wire.NewReader(in.Bytes()).Read(layOutHiddenTopics)
 		hidden.Add(partition.UUID{1})
 		require.True(t, hidden.Contains(partition.UUID{1}))
-		hidden.encode(&out)
-		require.Equal(t, hidden, decodeHiddenTopics(wire.NewReader(out.Bytes())))
+		out.Write(hidden, layOutHiddenTopics)
+		require.Equal(t, hidden, wire.NewReader(out.Bytes()).Read(layOutHiddenTopics))
 	})
 }

@@ -1,8 +1,6 @@
 package delta
 
 import (
-	"bytes"
-
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -55,105 +53,39 @@ const (
 	releaseField   = 65
 )
 
-const (
-	metadataRequestSize   = 32 // without optional fields
-	minPartitionStateSize = 20 + 23
-)
+const minPartitionStateSize = 20 + 23
 
-// Encode appends m to a message.
-func (m *Poll) Encode(w *wire.Writer) {
-	m.MetadataRequest.Encode(w)
-	w.Field(extensionField, m.Version.encode)
-	w.Field(releaseField, func(w *wire.Writer) { w.Int32(m.Release) })
+// Layout implements [wire.Message].
+func (m *Poll) Layout(c *wire.Codec) {
+	m.MetadataRequest.Layout(c)
+	c.FieldIf(extensionField, true, func() { layOutVersion(&m.Version, c) })
+	c.FieldIf(releaseField, true, func() { c.Int32(&m.Release) })
 }
 
-// DecodePoll is the inverse of Encode.
-func DecodePoll(b []byte) (Poll, error) {
-	req, err := partition.DecodeMetadataRequest(b)
-	if err != nil {
-		return Poll{}, err
+func layOutVersion(v *Version, c *wire.Codec) {
+	c.Int64(&v.Lineage)
+	c.Int64(&v.Scope)
+}
+
+// Layout implements [wire.Message]. [View.Apply] validates a decoded update.
+func (m *Update) Layout(c *wire.Codec) {
+	isPlain := m.Version == (Version{})
+	if isPlain {
+		m.Image.Layout(c)
+	} else {
+		new(partition.Image).Layout(c)
 	}
-	m := Poll{MetadataRequest: req}
-	err = wire.NewReader(b[metadataRequestSize:]).Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case extensionField:
-			m.Version = decodeVersion(r)
-		case releaseField:
-			m.Release = r.Int32()
+	c.FieldIf(extensionField, !isPlain, func() {
+		layOutVersion(&m.Version, c)
+		c.Nested(&m.Image)
+		layOutHiddenTopics(&m.Hidden, c)
+		c.Bool(&m.Partial)
+		c.Int64(&m.After)
+		for p := range c.List(&m.States, wire.NoLimit, minPartitionStateSize) {
+			p.ID.Layout(c)
+			c.New(&p.State).Layout(c)
 		}
+		c.IDs(&m.Deleted, wire.NoLimit)
+		layOutHiddenTopics(&m.DeletedHidden, c)
 	})
-	return m, err
-}
-
-func (v Version) encode(w *wire.Writer) {
-	w.Int64(int64(v.Lineage))
-	w.Int64(int64(v.Scope))
-}
-
-func decodeVersion(r *wire.Reader) Version {
-	return Version{Lineage: uint64(r.Int64()), Scope: uint64(r.Int64())}
-}
-
-// Encode appends m to a message.
-func (m *Update) Encode(w *wire.Writer) {
-	if m.Version == (Version{}) {
-		m.Image.Encode(w)
-		return
-	}
-	new(partition.Image).Encode(w)
-	w.Field(extensionField, func(w *wire.Writer) {
-		m.Version.encode(w)
-		w.Blob(encodeImage(&m.Image))
-		m.Hidden.encode(w)
-		w.Bool(m.Partial)
-		w.Int64(int64(m.After))
-		w.Count(len(m.States))
-		for _, p := range m.States {
-			p.ID.Encode(w)
-			p.State.Encode(w)
-		}
-		w.Count(len(m.Deleted))
-		for _, id := range m.Deleted {
-			w.ID(id)
-		}
-		m.DeletedHidden.encode(w)
-	})
-}
-
-// DecodeUpdate is the inverse of Encode. [View.Apply] validates the result.
-func DecodeUpdate(b []byte) (m Update, err error) {
-	image := b
-	if fields, ok := bytes.CutPrefix(b, encodeImage(new(partition.Image))); ok {
-		err = wire.NewReader(fields).Rest(func(field int, r *wire.Reader) {
-			if field == extensionField {
-				image = m.decodeExtension(r)
-			}
-		})
-	}
-	if err != nil {
-		return Update{}, err
-	}
-	m.Image, err = partition.DecodeImage(image)
-	return m, err
-}
-
-// decodeExtension sets all fields but the image, whose encoding it returns.
-func (m *Update) decodeExtension(r *wire.Reader) (image []byte) {
-	m.Version = decodeVersion(r)
-	image = r.Blob(r.Left())
-	m.Hidden = decodeHiddenTopics(r)
-	m.Partial = r.Bool()
-	m.After = log.Offset(r.Int64())
-	m.States = wire.List(r, r.Left(), minPartitionStateSize, func() PartitionState {
-		return PartitionState{partition.DecodeID(r), new(partition.DecodeState(r))}
-	})
-	m.Deleted = wire.List(r, r.Left(), len(partition.UUID{}), func() partition.UUID { return r.ID() })
-	m.DeletedHidden = decodeHiddenTopics(r)
-	return image
-}
-
-func encodeImage(image *partition.Image) []byte {
-	var w wire.Writer
-	image.Encode(&w)
-	return w.Bytes()
 }

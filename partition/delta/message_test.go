@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/base/wire/wiretest"
 	"github.com/samsalog/samsa/partition"
 )
@@ -51,23 +52,23 @@ func samplePartialUpdate() Update {
 
 func TestMessagesStayCompatible(t *testing.T) {
 	wiretest.StayCompatible(t, "testdata/messages.txt",
-		wiretest.Of("Poll", samplePoll(), DecodePoll),
-		wiretest.Of("CompleteUpdate", sampleCompleteUpdate(), DecodeUpdate),
-		wiretest.Of("PartialUpdate", samplePartialUpdate(), DecodeUpdate))
+		wiretest.Of("Poll", samplePoll()),
+		wiretest.Of("CompleteUpdate", sampleCompleteUpdate()),
+		wiretest.Of("PartialUpdate", samplePartialUpdate()))
 
-	require.Equal(t, samplePoll(), must(DecodePoll(encoded(new(samplePoll())))))
+	require.Equal(t, samplePoll(), must(wire.Decode[Poll](encoded(new(samplePoll())))))
 	for _, u := range []Update{sampleCompleteUpdate(), samplePartialUpdate()} {
-		require.Equal(t, u, must(DecodeUpdate(encoded(&u))))
+		require.Equal(t, u, must(wire.Decode[Update](encoded(&u))))
 	}
 }
 
 func TestPlainMessagesOfTheKafkaAdapterAreCompatible(t *testing.T) {
 	poll := samplePoll()
-	require.Equal(t, poll.MetadataRequest, must(partition.DecodeMetadataRequest(encoded(&poll))))
-	require.Equal(t, Poll{MetadataRequest: poll.MetadataRequest}, must(DecodePoll(encoded(&poll.MetadataRequest))))
+	require.Equal(t, poll.MetadataRequest, must(wire.Decode[partition.MetadataRequest](encoded(&poll))))
+	require.Equal(t, Poll{MetadataRequest: poll.MetadataRequest}, must(wire.Decode[Poll](encoded(&poll.MetadataRequest))))
 	for _, image := range []partition.Image{{}, {Level: 3}, sampleCompleteUpdate().Image} {
 		require.Equal(t, encoded(&image), encoded(&Update{Image: image}))
-		require.Equal(t, Update{Image: image}, must(DecodeUpdate(encoded(&image))))
+		require.Equal(t, Update{Image: image}, must(wire.Decode[Update](encoded(&image))))
 	}
 }
 
@@ -96,8 +97,8 @@ func TestViewRejectsUpdateThatDoesNotFit(t *testing.T) {
 func FuzzDecodePoll(f *testing.F) {
 	f.Add(encoded(new(samplePoll())))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if poll, err := DecodePoll(b); err == nil {
-			require.Equal(t, poll, must(DecodePoll(encoded(&poll))))
+		if poll, err := wire.Decode[Poll](b); err == nil {
+			require.Equal(t, poll, must(wire.Decode[Poll](encoded(&poll))))
 		}
 	})
 }
@@ -109,12 +110,12 @@ func FuzzDecodeUpdate(f *testing.F) {
 	view := must(NewView().Apply(sampleCompleteUpdate()))
 	before := contentOf(view)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		u, err := DecodeUpdate(b)
+		u, err := wire.Decode[Update](b)
 		if err != nil {
 			return
 		}
 		again := encoded(&u)
-		require.Equal(t, again, encoded(new(must(DecodeUpdate(again)))))
+		require.Equal(t, again, encoded(new(must(wire.Decode[Update](again)))))
 		next, err := view.Apply(u)
 		require.Equal(t, before, contentOf(view))
 		if err != nil {

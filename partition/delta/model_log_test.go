@@ -199,6 +199,6 @@ func grant(principal, prefix string) acl.Entry {
 
 func changeACLs(change acl.Change) partition.Record {
 	var w wire.Writer
-	change.Encode(&w)
+	change.Layout(w.Codec())
 	return partition.ChangeACLs{Change: w.Bytes()}
 }

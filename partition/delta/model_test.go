@@ -164,13 +164,13 @@ func (m *model) serve(b *modelBroker, request []byte, caller acl.Caller) (x exch
 		}
 		return x.viewer
 	}
-	x.response = encoded(new(Respond(must(DecodePoll(request)), source, currentViewer)))
+	x.response = encoded(new(Respond(must(wire.Decode[Poll](request)), source, currentViewer)))
 	return x
 }
 
-func encoded(message interface{ Encode(*wire.Writer) }) []byte {
+func encoded(message interface{ Layout(c *wire.Codec) }) []byte {
 	var w wire.Writer
-	message.Encode(&w)
+	message.Layout(w.Codec())
 	return w.Bytes()
 }
 
@@ -184,7 +184,7 @@ func (m *model) poll(c *modelClient, b *modelBroker) {
 	if m.rng.IntN(8) == 0 {
 		return // the response is lost
 	}
-	update := must(DecodeUpdate(x.response))
+	update := must(wire.Decode[Update](x.response))
 	previous := c.view
 	before := contentOf(previous)
 	next, err := previous.Apply(update)
@@ -230,7 +230,7 @@ type content struct {
 func contentOf(v *View) content {
 	image := v.Head
 	image.Topics = v.Topics()
-	return content{encodeImage(&image), maps.Clone(v.Hidden)}
+	return content{wire.Encode(&image), maps.Clone(v.Hidden)}
 }
 
 // requireEqual compares a view with the response that a new client would have got, and its lookups
@@ -238,8 +238,8 @@ func contentOf(v *View) content {
 func (m *model) requireEqual(v *View, x exchange) {
 	filtered := x.viewer.filter(x.complete, Extent{kind: complete})
 	want, hidden := filtered.Image, filtered.Hidden
-	if got := contentOf(v); !bytes.Equal(encodeImage(&want), got.image) {
-		require.Equal(m.t, want, must(partition.DecodeImage(got.image)), "violates EQUAL:")
+	if got := contentOf(v); !bytes.Equal(wire.Encode(&want), got.image) {
+		require.Equal(m.t, want, must(wire.Decode[partition.Image](got.image)), "violates EQUAL:")
 	}
 	require.Equal(m.t, hidden, v.Hidden, "violates EQUAL:")
 	table := must(partition.Restore(want))

@@ -25,19 +25,12 @@ type Request struct {
 	From, Until log.Offset
 }
 
-// Encode appends m to w.
-func (m *Request) Encode(w *wire.Writer) {
-	m.ID.Encode(w)
-	w.Blob(m.Key)
-	w.Int64(int64(m.From))
-	w.Int64(int64(m.Until))
-}
-
-// DecodeRequest is the inverse of [Request.Encode]. The key aliases head.
-func DecodeRequest(head []byte) (Request, error) {
-	r := wire.NewReader(head)
-	m := Request{ID: partition.DecodeID(r), Key: r.Blob(math.MaxInt32), From: log.Offset(r.Int64()), Until: log.Offset(r.Int64())}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message]. A decoded key aliases the message.
+func (m *Request) Layout(c *wire.Codec) {
+	m.ID.Layout(c)
+	c.Blob(&m.Key, wire.NoLimit)
+	c.Int64(&m.From)
+	c.Int64(&m.Until)
 }
 
 // A Record is a record of a history, without the key.
@@ -56,29 +49,18 @@ type Response struct {
 	Next, Until log.Offset
 }
 
-// Encode appends m to w.
-func (m *Response) Encode(w *wire.Writer) {
+// Layout implements [wire.Message]. Decoded records alias the message.
+func (m *Response) Layout(c *wire.Codec) {
 	size := 0
 	for i := range m.Records {
 		size += log.RecordSize(nil, m.Records[i].Value, m.Records[i].Headers)
 	}
-	w.Grow(size)
-	w.Int16(int16(m.Code))
-	w.Int64(int64(m.Next))
-	w.Int64(int64(m.Until))
-	w.Count(len(m.Records))
-	for i := range m.Records {
-		w.Int32(int32(m.Records[i].Epoch))
-		keylookup.EncodeRecord(w, &m.Records[i].Record)
+	c.Grow(size)
+	c.Int16(&m.Code)
+	c.Int64(&m.Next)
+	c.Int64(&m.Until)
+	for rec := range c.List(&m.Records, MaxRecords, 1) {
+		c.Int32(&rec.Epoch)
+		keylookup.LayOutRecord(&rec.Record, c)
 	}
-}
-
-// DecodeResponse is the inverse of [Response.Encode]. The records alias head.
-func DecodeResponse(head []byte) (Response, error) {
-	r := wire.NewReader(head)
-	m := Response{Code: partition.Code(r.Int16()), Next: log.Offset(r.Int64()), Until: log.Offset(r.Int64())}
-	m.Records = wire.List(r, MaxRecords, 1, func() Record {
-		return Record{Epoch: log.Epoch(r.Int32()), Record: *keylookup.DecodeRecord(r)}
-	})
-	return m, r.Rest(nil)
 }

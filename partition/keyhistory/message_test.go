@@ -20,9 +20,9 @@ var (
 	}}
 	condition = partition.ProduceIfRequest{ExpectedEnd: 13, ProduceRequest: partition.ProduceRequest{ID: id, PerKey: true}}
 	messages  = []wiretest.Message{
-		wiretest.Of("Request", request, DecodeRequest),
-		wiretest.Of("Response", response, DecodeResponse),
-		wiretest.Of("ProduceIfRequestPerKey", condition, partition.DecodeProduceIfRequest),
+		wiretest.Of("Request", request),
+		wiretest.Of("Response", response),
+		wiretest.Of("ProduceIfRequestPerKey", condition),
 	}
 )
 
@@ -43,11 +43,11 @@ func FuzzMessages(f *testing.F) {
 		f.Add(m.Bytes)
 	}
 	f.Fuzz(func(t *testing.T, head []byte) {
-		_, _ = DecodeRequest(head)
-		if resp, err := DecodeResponse(head); err == nil {
+		_, _ = wire.Decode[Request](head)
+		if resp, err := wire.Decode[Response](head); err == nil {
 			var w wire.Writer
-			resp.Encode(&w)
-			again, err := DecodeResponse(w.Bytes())
+			resp.Layout(w.Codec())
+			again, err := wire.Decode[Response](w.Bytes())
 			require.NoError(t, err)
 			require.Equal(t, resp, again)
 		}

@@ -3,8 +3,6 @@
 package keylookup
 
 import (
-	"math"
-
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -18,8 +16,6 @@ const (
 	HighWatermark log.Offset = -1
 
 	maxHeaders = 1 << 24 // earlier releases had no limit for a record
-
-	skipUndecidedField = 1
 )
 
 // A Request asks a leader for the latest committed records of some keys.
@@ -35,31 +31,15 @@ type Request struct {
 	SkipUndecided bool
 }
 
-// Encode appends m to w.
-func (m *Request) Encode(w *wire.Writer) {
-	m.ID.Encode(w)
-	w.Int64(int64(m.MinOffset))
-	w.Bool(m.CountKeys)
-	w.Count(len(m.Keys))
-	for _, key := range m.Keys {
-		w.Blob(key)
+// Layout implements [wire.Message]. Decoded keys alias the message.
+func (m *Request) Layout(c *wire.Codec) {
+	m.ID.Layout(c)
+	c.Int64(&m.MinOffset)
+	c.Bool(&m.CountKeys)
+	for key := range c.List(&m.Keys, MaxKeys, 1) {
+		c.Blob(key, wire.NoLimit)
 	}
-	if m.SkipUndecided {
-		w.Field(skipUndecidedField, func(w *wire.Writer) { w.Bool(true) })
-	}
-}
-
-// DecodeRequest is the inverse of [Request.Encode]. The keys alias head.
-func DecodeRequest(head []byte) (Request, error) {
-	r := wire.NewReader(head)
-	m := Request{ID: partition.DecodeID(r), MinOffset: log.Offset(r.Int64()), CountKeys: r.Bool()}
-	m.Keys = wire.List(r, MaxKeys, 1, func() []byte { return r.Blob(math.MaxInt32) })
-	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == skipUndecidedField {
-			m.SkipUndecided = r.Bool()
-		}
-	})
-	return m, err
+	c.Flag(1, &m.SkipUndecided)
 }
 
 // A Response answers a [Request].
@@ -74,62 +54,34 @@ type Response struct {
 	Records []*log.Record
 }
 
-// Encode appends m to w.
-func (m *Response) Encode(w *wire.Writer) {
+// Layout implements [wire.Message]. Decoded records alias the message.
+func (m *Response) Layout(c *wire.Codec) {
 	size := 0
 	for _, rec := range m.Records {
 		if rec != nil {
 			size += log.RecordSize(nil, rec.Value, rec.Headers)
 		}
 	}
-	w.Grow(size)
-	w.Int16(int16(m.Code))
-	w.Int64(m.LiveKeys)
-	w.Count(len(m.Records))
-	for _, rec := range m.Records {
-		if w.Bool(rec != nil); rec != nil {
-			EncodeRecord(w, rec)
+	c.Grow(size)
+	c.Int16(&m.Code)
+	c.Int64(&m.LiveKeys)
+	for rec := range c.List(&m.Records, MaxKeys, 1) {
+		if c.HasValue(rec) {
+			LayOutRecord(*rec, c)
 		}
 	}
 }
 
-// DecodeResponse is the inverse of [Response.Encode]. The records alias head.
-func DecodeResponse(head []byte) (Response, error) {
-	r := wire.NewReader(head)
-	m := Response{Code: partition.Code(r.Int16()), LiveKeys: r.Int64()}
-	m.Records = wire.List(r, MaxKeys, 1, func() *log.Record {
-		if !r.Bool() {
-			return nil
-		}
-		return DecodeRecord(r)
-	})
-	return m, r.Rest(nil)
-}
-
-// EncodeRecord appends a record without its key.
-func EncodeRecord(w *wire.Writer, rec *log.Record) {
-	if w.Int64(int64(rec.Offset)); rec.Offset < 0 {
+// LayOutRecord codes a record without its key.
+func LayOutRecord(rec *log.Record, c *wire.Codec) {
+	c.Int64(&rec.Offset)
+	if rec.Offset < 0 {
 		return
 	}
-	w.Int64(rec.Timestamp)
-	w.Blob(rec.Value)
-	w.Count(len(rec.Headers))
-	for _, h := range rec.Headers {
-		w.String(h.Key)
-		w.Blob(h.Value)
+	c.Int64(&rec.Timestamp)
+	c.Blob(&rec.Value, wire.NoLimit)
+	for h := range c.List(&rec.Headers, maxHeaders, 2) {
+		c.String(&h.Key, wire.NoLimit)
+		c.Blob(&h.Value, wire.NoLimit)
 	}
-}
-
-// DecodeRecord is the inverse of [EncodeRecord]. The record aliases the message.
-func DecodeRecord(r *wire.Reader) *log.Record {
-	rec := &log.Record{Offset: log.Offset(r.Int64())}
-	if rec.Offset < 0 {
-		return rec
-	}
-	rec.Timestamp = r.Int64()
-	rec.Value = r.Blob(math.MaxInt32)
-	rec.Headers = wire.List(r, maxHeaders, 2, func() log.Header {
-		return log.Header{Key: r.String(math.MaxInt32), Value: r.Blob(math.MaxInt32)}
-	})
-	return rec
 }

@@ -20,7 +20,7 @@ var (
 		{Offset: -1},
 		nil,
 	}}
-	messages = []wiretest.Message{wiretest.Of("Request", request, DecodeRequest), wiretest.Of("Response", response, DecodeResponse)}
+	messages = []wiretest.Message{wiretest.Of("Request", request), wiretest.Of("Response", response)}
 )
 
 func TestMessagesRoundTrip(t *testing.T) {
@@ -36,7 +36,7 @@ func TestMessagesStayCompatible(t *testing.T) {
 }
 
 func TestRequestWithTooManyKeysIsRejected(t *testing.T) {
-	_, err := DecodeRequest(wiretest.Of("", Request{Keys: make([][]byte, MaxKeys+1)}, DecodeRequest).Bytes)
+	_, err := wire.Decode[Request](wiretest.Of("", Request{Keys: make([][]byte, MaxKeys+1)}).Bytes)
 	require.Error(t, err)
 }
 
@@ -45,11 +45,11 @@ func FuzzMessages(f *testing.F) {
 		f.Add(m.Bytes)
 	}
 	f.Fuzz(func(t *testing.T, head []byte) {
-		_, _ = DecodeRequest(head)
-		if resp, err := DecodeResponse(head); err == nil {
+		_, _ = wire.Decode[Request](head)
+		if resp, err := wire.Decode[Response](head); err == nil {
 			var w wire.Writer
-			resp.Encode(&w)
-			again, err := DecodeResponse(w.Bytes())
+			resp.Layout(w.Codec())
+			again, err := wire.Decode[Response](w.Bytes())
 			require.NoError(t, err)
 			require.Equal(t, resp, again)
 		}

@@ -21,9 +21,9 @@ var (
 		{ProduceResponse: partition.ProduceResponse{Code: partition.Denied}, Denial: "why"},
 	}}
 	messages = []wiretest.Message{
-		wiretest.Of("Request", sampleRequest, DecodeRequest),
-		wiretest.Of("AwaitRequest", sampleAwait, DecodeAwaitRequest),
-		wiretest.Of("Response", sampleResponse, DecodeResponse),
+		wiretest.Of("Request", sampleRequest),
+		wiretest.Of("AwaitRequest", sampleAwait),
+		wiretest.Of("Response", sampleResponse),
 	}
 )
 
@@ -41,7 +41,7 @@ func TestMessagesStayCompatible(t *testing.T) {
 
 func TestDecodeRequestRejectsTooManyPartsAndUnknownAcks(t *testing.T) {
 	for _, parts := range [][]partition.ProduceRequest{make([]partition.ProduceRequest, MaxParts+1), {{Acks: 9}}} {
-		_, err := DecodeRequest(wiretest.Of("", Request{Parts: parts}, DecodeRequest).Bytes)
+		_, err := wire.Decode[Request](wiretest.Of("", Request{Parts: parts}).Bytes)
 		require.ErrorIs(t, err, wire.ErrMalformed)
 	}
 }
@@ -51,12 +51,12 @@ func FuzzMessages(f *testing.F) {
 		f.Add(m.Bytes)
 	}
 	f.Fuzz(func(t *testing.T, head []byte) {
-		_, _ = DecodeRequest(head)
-		_, _ = DecodeAwaitRequest(head)
-		if resp, err := DecodeResponse(head); err == nil {
+		_, _ = wire.Decode[Request](head)
+		_, _ = wire.Decode[AwaitRequest](head)
+		if resp, err := wire.Decode[Response](head); err == nil {
 			var w wire.Writer
-			resp.Encode(&w)
-			again, err := DecodeResponse(w.Bytes())
+			resp.Layout(w.Codec())
+			again, err := wire.Decode[Response](w.Bytes())
 			require.NoError(t, err)
 			require.Equal(t, resp, again)
 		}

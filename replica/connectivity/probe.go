@@ -36,7 +36,7 @@ type Probe struct {
 
 // Pad appends the padding to an encoded fetch request without partitions. Every release ignores it.
 func (p Probe) Pad(w *wire.Writer) {
-	w.Field(paddingField, func(w *wire.Writer) { w.Blob(padding(p.Bytes)) })
+	w.Codec().FieldIf(paddingField, true, func() { w.Blob(padding(p.Bytes)) })
 }
 
 // Echo returns the data of the response to a fetch request without partitions, which is nil unless the request

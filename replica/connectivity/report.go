@@ -30,26 +30,11 @@ func (r *Report) cannotReach(id partition.BrokerID) bool {
 	return r != nil && slices.Contains(r.Unreachable, id)
 }
 
-// Encode appends r, which must not be nil, to w.
-func (r *Report) Encode(w *wire.Writer) {
-	for _, list := range [][]partition.BrokerID{r.Reachable, r.Unreachable, r.Stalled} {
-		w.Count(len(list))
-		for _, id := range list {
-			w.Int32(int32(id))
-		}
-	}
-	w.Bool(r.NeedsSurvey)
-	w.Bool(r.MissesMetadata)
-}
-
-// DecodeReport is the inverse of [Report.Encode].
-func DecodeReport(r *wire.Reader) *Report {
-	readID := func() partition.BrokerID { return partition.BrokerID(r.Int32()) }
-	return &Report{
-		Reachable:      wire.List(r, maxReportedBrokers, 4, readID),
-		Unreachable:    wire.List(r, maxReportedBrokers, 4, readID),
-		Stalled:        wire.List(r, maxReportedBrokers, 4, readID),
-		NeedsSurvey:    r.Bool(),
-		MissesMetadata: r.Bool(),
-	}
+// Layout codes r as part of a message.
+func (r *Report) Layout(c *wire.Codec) {
+	c.Int32s(&r.Reachable, maxReportedBrokers)
+	c.Int32s(&r.Unreachable, maxReportedBrokers)
+	c.Int32s(&r.Stalled, maxReportedBrokers)
+	c.Bool(&r.NeedsSurvey)
+	c.Bool(&r.MissesMetadata)
 }

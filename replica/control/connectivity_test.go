@@ -236,15 +236,15 @@ func TestControllerBacksOffFromSteppingDownForADeadVoter(t *testing.T) {
 func TestHeartbeatCarriesLinks(t *testing.T) {
 	req := HeartbeatRequest{Broker: 1, Links: withoutMetadata()}
 	w := wire.NewWriter(nil)
-	req.Encode(w)
-	decodedRequest, err := DecodeHeartbeatRequest(w.Bytes())
+	req.Layout(w.Codec())
+	decodedRequest, err := wire.Decode[HeartbeatRequest](w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, req, decodedRequest)
 
 	resp := HeartbeatResponse{Survey: true}
 	w = wire.NewWriter(nil)
-	resp.Encode(w)
-	decodedResponse, err := DecodeHeartbeatResponse(w.Bytes())
+	resp.Layout(w.Codec())
+	decodedResponse, err := wire.Decode[HeartbeatResponse](w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, resp, decodedResponse)
 }

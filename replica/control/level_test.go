@@ -174,14 +174,14 @@ func TestOnlyAdjacentReleasesRegister(t *testing.T) {
 func TestMessagesCarryLevelAgeAndRelease(t *testing.T) {
 	var w wire.Writer
 	heartbeat := HeartbeatRequest{Broker: 1, Level: newLevel, LevelAge: time.Hour}
-	heartbeat.Encode(&w)
-	gotHeartbeat, err := DecodeHeartbeatRequest(w.Bytes())
+	heartbeat.Layout(w.Codec())
+	gotHeartbeat, err := wire.Decode[HeartbeatRequest](w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, heartbeat, gotHeartbeat)
 
 	w = wire.Writer{}
-	(&RegisterRequest{Broker: testBroker(1, 1), Release: upgrade.Release}).Encode(&w)
-	gotRegistration, err := DecodeRegisterRequest(w.Bytes())
+	(&RegisterRequest{Broker: testBroker(1, 1), Release: upgrade.Release}).Layout(w.Codec())
+	gotRegistration, err := wire.Decode[RegisterRequest](w.Bytes())
 	require.NoError(t, err)
 	require.EqualValues(t, upgrade.Release, gotRegistration.Release)
 }

@@ -9,14 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-type encoder interface{ Encode(w *wire.Writer) }
-
-func encode(m encoder) []byte {
-	w := wire.NewWriter(nil)
-	m.Encode(w)
-	return w.Bytes()
-}
-
 var sampleMessages = struct {
 	registerReq   RegisterRequest
 	registerResp  RegisterResponse
@@ -41,58 +33,55 @@ var sampleMessages = struct {
 
 func TestMessagesRoundTrip(t *testing.T) {
 	m := sampleMessages
-	checkRoundTrip(t, &m.registerReq, DecodeRegisterRequest)
-	checkRoundTrip(t, &m.registerResp, DecodeRegisterResponse)
-	checkRoundTrip(t, &m.heartbeatReq, DecodeHeartbeatRequest)
-	checkRoundTrip(t, &m.heartbeatResp, DecodeHeartbeatResponse)
-	checkRoundTrip(t, &m.logEndsReq, DecodeLogEndsRequest)
-	checkRoundTrip(t, &m.logEndsResp, DecodeLogEndsResponse)
-	checkRoundTrip(t, &RegisterRequest{}, DecodeRegisterRequest)
-	checkRoundTrip(t, &LogEndsResponse{}, DecodeLogEndsResponse)
+	checkRoundTrip(t, &m.registerReq)
+	checkRoundTrip(t, &m.registerResp)
+	checkRoundTrip(t, &m.heartbeatReq)
+	checkRoundTrip(t, &m.heartbeatResp)
+	checkRoundTrip(t, &m.logEndsReq)
+	checkRoundTrip(t, &m.logEndsResp)
+	checkRoundTrip(t, &RegisterRequest{})
+	checkRoundTrip(t, &LogEndsResponse{})
 }
 
 // checkRoundTrip checks that m survives encoding and decoding, and that a truncated or extended
 // encoding is rejected.
-func checkRoundTrip[T any, P interface {
-	*T
-	encoder
-}](t *testing.T, m P, decode func([]byte) (T, error)) {
-	b := encode(m)
-	got, err := decode(b)
+func checkRoundTrip[T any, P wire.MessageOf[T]](t *testing.T, m P) {
+	b := wire.Encode(m)
+	got, err := wire.Decode[T, P](b)
 	require.NoError(t, err)
 	require.Equal(t, *m, got)
 	for n := range b {
-		_, err := decode(b[:n])
+		_, err := wire.Decode[T, P](b[:n])
 		require.ErrorIs(t, err, wire.ErrMalformed, "%T cut to %d of %d bytes", m, n, len(b))
 	}
-	_, err = decode(append(b, 0))
+	_, err = wire.Decode[T, P](append(b, 0))
 	require.ErrorIs(t, err, wire.ErrMalformed)
 }
 
 func FuzzMessages(f *testing.F) {
 	m := sampleMessages
-	for _, m := range []encoder{&m.registerReq, &m.registerResp, &m.heartbeatReq, &m.heartbeatResp, &m.logEndsReq, &m.logEndsResp} {
-		f.Add(encode(m))
+	for _, m := range []wire.Message{&m.registerReq, &m.registerResp, &m.heartbeatReq, &m.heartbeatResp, &m.logEndsReq, &m.logEndsResp} {
+		f.Add(wire.Encode(m))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		checkReencode(t, b, DecodeRegisterRequest)
-		checkReencode(t, b, DecodeRegisterResponse)
-		checkReencode(t, b, DecodeHeartbeatRequest)
-		checkReencode(t, b, DecodeHeartbeatResponse)
-		checkReencode(t, b, DecodeLogEndsRequest)
-		checkReencode(t, b, DecodeLogEndsResponse)
+		checkReencode[RegisterRequest](t, b)
+		checkReencode[RegisterResponse](t, b)
+		checkReencode[HeartbeatRequest](t, b)
+		checkReencode[HeartbeatResponse](t, b)
+		checkReencode[LogEndsRequest](t, b)
+		checkReencode[LogEndsResponse](t, b)
 	})
 }
 
 // checkReencode checks that any input that decodes gives the same message after it is encoded and
 // decoded again.
-func checkReencode[T any](t *testing.T, b []byte, decode func([]byte) (T, error)) {
-	m, err := decode(b)
+func checkReencode[T any, P wire.MessageOf[T]](t *testing.T, b []byte) {
+	m, err := wire.Decode[T, P](b)
 	if err != nil {
 		require.ErrorIs(t, err, wire.ErrMalformed)
 		return
 	}
-	got, err := decode(encode(any(&m).(encoder)))
+	got, err := wire.Decode[T, P](wire.Encode(P(&m)))
 	require.NoError(t, err)
 	require.Equal(t, m, got)
 }
@@ -100,25 +89,25 @@ func checkReencode[T any](t *testing.T, b []byte, decode func([]byte) (T, error)
 func TestMessagesStayCompatibleAcrossReleases(t *testing.T) {
 	m := sampleMessages
 	wiretest.StayCompatible(t, "testdata/golden/messages.txt",
-		wiretest.Of("RegisterRequest", m.registerReq, DecodeRegisterRequest),
-		wiretest.Of("RegisterResponse", m.registerResp, DecodeRegisterResponse),
-		wiretest.Of("HeartbeatRequest", m.heartbeatReq, DecodeHeartbeatRequest),
-		wiretest.Of("HeartbeatResponse", m.heartbeatResp, DecodeHeartbeatResponse),
-		wiretest.Of("LogEndsRequest", m.logEndsReq, DecodeLogEndsRequest),
-		wiretest.Of("LogEndsResponse", m.logEndsResp, DecodeLogEndsResponse),
+		wiretest.Of("RegisterRequest", m.registerReq),
+		wiretest.Of("RegisterResponse", m.registerResp),
+		wiretest.Of("HeartbeatRequest", m.heartbeatReq),
+		wiretest.Of("HeartbeatResponse", m.heartbeatResp),
+		wiretest.Of("LogEndsRequest", m.logEndsReq),
+		wiretest.Of("LogEndsResponse", m.logEndsResp),
 	)
 }
 
 func TestLogEndResponseCarriesHighWatermarksInOptionalField(t *testing.T) {
 	var before, after wire.Writer
 	m := LogEndsResponse{Ends: []LogEnd{{End: 1}, {End: 2}}}
-	m.Encode(&before)
+	m.Layout(before.Codec())
 	m.Ends[1] = LogEnd{End: 2, Committed: 1 << 40, CommittedInEpoch: 4, CurrentLeaderEpoch: 5}
-	m.Encode(&after)
-	got, err := DecodeLogEndsResponse(after.Bytes())
+	m.Layout(after.Codec())
+	got, err := wire.Decode[LogEndsResponse](after.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, m, got)
 	n := len(before.Bytes())
 	require.Equal(t, before.Bytes(), after.Bytes()[:n])
-	require.NoError(t, wire.NewReader(after.Bytes()[n:]).Rest(nil), "an earlier release skips the rest")
+	require.NoError(t, wire.NewReader(after.Bytes()[n:]).Finish(), "an earlier release skips the rest")
 }

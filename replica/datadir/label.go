@@ -36,7 +36,7 @@ func WriteLabel(fsys log.FS, dir string, l Label) error {
 // encodeFile returns the label file for the replica in dir.
 func (l Label) encodeFile(dir string) log.SmallFile {
 	w := wire.NewWriter(nil)
-	l.ID.Encode(w)
+	l.ID.Layout(w.Codec())
 	w.Uint8(uint8(l.Topic.Durability))
 	w.Int64(l.Topic.SegmentBytes)
 	w.Int32(int32(l.Topic.MaxBatchBytes))
@@ -54,7 +54,7 @@ func ReadLabel(fsys log.FS, dir string) (Label, error) {
 		return Label{}, err
 	}
 	r := wire.NewReader(b)
-	l := Label{ID: partition.DecodeID(r)}
+	l := Label{ID: r.Read((*partition.ID).Layout)}
 	l.Topic.Durability, l.Topic.SegmentBytes, l.Topic.MaxBatchBytes = partition.Durability(r.Uint8()), r.Int64(), int(r.Int32())
 	l.Behind, l.Topic.Name = r.Bool(), r.String(1<<10)
 	if r.Left() > 0 {

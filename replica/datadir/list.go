@@ -85,7 +85,7 @@ func (l replicaList) encodeFile(dir string) log.SmallFile {
 	w := wire.NewWriter(make([]byte, 0, len(l)*usualEntryBytes))
 	w.Count(len(l))
 	for _, r := range l {
-		r.id.Encode(w)
+		r.id.Layout(w.Codec())
 		w.String(r.name)
 	}
 	return log.SmallFile{Name: filepath.Join(dir, replicaListFile), Magic: replicaListMagic, Version: fileVersion, Payload: w.Bytes()}
@@ -97,7 +97,7 @@ func readReplicaList(fsys log.FS, dir string) (map[string]partition.ID, error) {
 	replicas := make(map[string]partition.ID)
 	_, err := readSmallFile(fsys, filepath.Join(dir, replicaListFile), replicaListMagic, func(r *wire.Reader) {
 		for range r.Count(maxListedReplicas, 16+4+1) {
-			id := partition.DecodeID(r)
+			id := r.Read((*partition.ID).Layout)
 			replicas[r.String(maxDirNameLen)] = id
 		}
 	})

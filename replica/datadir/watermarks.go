@@ -95,7 +95,7 @@ func (d *Dir) SaveWatermarks() error {
 	w.Count(len(all))
 	for _, id := range slices.SortedFunc(maps.Keys(all), partition.ID.Compare) {
 		offset, epoch := all[id].Load()
-		id.Encode(w)
+		id.Layout(w.Codec())
 		w.Int64(int64(offset))
 		w.Int32(int32(epoch))
 	}
@@ -110,7 +110,7 @@ func (d *Dir) SaveWatermarks() error {
 func (d *Dir) readWatermarks() error {
 	_, err := readSmallFile(d.cfg.FS, filepath.Join(d.cfg.Path, watermarksFile), watermarksMagic, func(r *wire.Reader) {
 		for range r.Count(maxListedReplicas, watermarkEntrySize) {
-			id := partition.DecodeID(r)
+			id := r.Read((*partition.ID).Layout)
 			w := &HighWatermarkCheckpoint{needsSave: &d.watermarksDirty, offset: log.Offset(r.Int64()), epoch: log.Epoch(r.Int32())}
 			if d.Has(id) {
 				d.watermarks[id] = w

@@ -21,21 +21,12 @@ type Rejection struct {
 	Addr    string
 }
 
-// Encode returns the head of the response.
-func (r *Rejection) Encode() []byte {
-	var w wire.Writer
-	w.Uint8(uint8(r.Verdict))
-	w.ID(r.Cluster)
-	w.Int32(int32(r.Broker))
-	w.String(r.Addr)
-	return w.Bytes()
-}
-
-// DecodeRejection is the inverse of [Rejection.Encode].
-func DecodeRejection(head []byte) (*Rejection, error) {
-	r := wire.NewReader(head)
-	m := &Rejection{Verdict: Verdict(r.Uint8()), Cluster: r.ID(), Broker: partition.BrokerID(r.Int32()), Addr: r.String(len(head))}
-	return m, r.Rest(nil)
+// Layout implements [wire.Message].
+func (r *Rejection) Layout(c *wire.Codec) {
+	c.Uint8(&r.Verdict)
+	c.ID(&r.Cluster)
+	c.Int32(&r.Broker)
+	c.String(&r.Addr, wire.NoLimit)
 }
 
 func (r *Rejection) Error() string {

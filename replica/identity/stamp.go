@@ -69,19 +69,23 @@ const (
 	stampSize   = len(stampHeader) + 72 + len(stampMagic)
 )
 
+func (s *Stamp) layout(c *wire.Codec) {
+	c.ID(&s.Cluster)
+	c.Int32(&s.To)
+	c.Int64(&s.ToAddr)
+	c.Int32(&s.From.ID)
+	c.Int64(&s.From.Epoch)
+	c.ID(&s.From.Incarnation)
+	c.Int64(&s.From.Directory)
+	c.Int64(&s.From.Addr)
+}
+
 // AppendTo returns a copy of a request's head that ends with s.
 func (s *Stamp) AppendTo(head []byte) []byte {
 	buf := make([]byte, 0, len(head)+stampSize)
 	buf = append(buf, head...)
 	w := wire.NewWriter(append(buf, stampHeader...))
-	w.ID(s.Cluster)
-	w.Int32(int32(s.To))
-	w.Int64(int64(s.ToAddr))
-	w.Int32(int32(s.From.ID))
-	w.Int64(int64(s.From.Epoch))
-	w.ID(s.From.Incarnation)
-	w.Int64(int64(s.From.Directory))
-	w.Int64(int64(s.From.Addr))
+	s.layout(w.Codec())
 	return append(w.Bytes(), stampMagic...)
 }
 
@@ -92,14 +96,6 @@ func CutStamp(head []byte) (s Stamp, rest []byte) {
 	if start < 0 || !bytes.HasSuffix(head, []byte(stampMagic)) || !bytes.HasPrefix(head[start:], []byte(stampHeader)) {
 		return Stamp{}, head
 	}
-	r := wire.NewReader(head[start+len(stampHeader):])
-	s.Cluster = r.ID()
-	s.To = partition.BrokerID(r.Int32())
-	s.ToAddr = Digest(r.Int64())
-	s.From.ID = partition.BrokerID(r.Int32())
-	s.From.Epoch = partition.BrokerEpoch(r.Int64())
-	s.From.Incarnation = r.ID()
-	s.From.Directory = Digest(r.Int64())
-	s.From.Addr = Digest(r.Int64())
+	s.layout(wire.NewReader(head[start+len(stampHeader):]).Codec())
 	return s, head[:start:start]
 }

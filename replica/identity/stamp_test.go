@@ -28,8 +28,8 @@ func TestStampKeepsItsWireFormat(t *testing.T) {
 
 func TestStampIsAnOptionalFieldAfterAllOthers(t *testing.T) {
 	var w wire.Writer
-	w.Field(1<<16-1, func(w *wire.Writer) { w.Bool(true) })
-	require.NoError(t, wire.NewReader(sampleStamp.AppendTo(w.Bytes())).Rest(nil))
+	w.Codec().FieldIf(1<<16-1, true, func() { w.Bool(true) })
+	require.NoError(t, wire.NewReader(sampleStamp.AppendTo(w.Bytes())).Finish())
 }
 
 // A frame is immutable, and a retry may send it to another broker meanwhile.
@@ -55,25 +55,25 @@ func TestQuorumMessageNamesRegisteredAddressOrListedVoter(t *testing.T) {
 }
 
 func TestRejectionNamesReceiverAndCountsAsNotHandled(t *testing.T) {
-	sent := Rejection{Verdict: WrongCluster, Cluster: partition.UUID{0xab}, Broker: 3, Addr: "c"}
-	require.Equal(t, "01"+"ab000000000000000000000000000000"+"00000003"+"0163", hex.EncodeToString(sent.Encode()))
-	got, err := DecodeRejection(sent.Encode())
+	sent := &Rejection{Verdict: WrongCluster, Cluster: partition.UUID{0xab}, Broker: 3, Addr: "c"}
+	require.Equal(t, "01"+"ab000000000000000000000000000000"+"00000003"+"0163", hex.EncodeToString(wire.Encode(sent)))
+	got, err := wire.Decode[Rejection](wire.Encode(sent))
 	require.NoError(t, err)
-	require.Equal(t, sent, *got)
-	require.ErrorIs(t, got, transport.ErrRefused)
-	require.NotErrorIs(t, got, transport.ErrGone)
-	require.EqualError(t, got, `the address leads to broker 3 of another cluster, ab000000000000000000000000000000, at "c"`)
+	require.Equal(t, *sent, got)
+	require.ErrorIs(t, &got, transport.ErrRefused)
+	require.NotErrorIs(t, &got, transport.ErrGone)
+	require.EqualError(t, &got, `the address leads to broker 3 of another cluster, ab000000000000000000000000000000, at "c"`)
 }
 
 func FuzzStampAndRejection(f *testing.F) {
 	f.Add(sampleStamp.AppendTo(nil))
 	f.Add([]byte(stampMagic))
-	f.Add((&Rejection{Addr: "a"}).Encode())
+	f.Add(wire.Encode(&Rejection{Addr: "a"}))
 	f.Fuzz(func(t *testing.T, head []byte) {
 		if stamp, rest := CutStamp(head); len(rest) != len(head) {
 			require.Equal(t, head, stamp.AppendTo(rest))
 		}
-		if rejection, err := DecodeRejection(head); err == nil {
+		if rejection, err := wire.Decode[Rejection](head); err == nil {
 			require.NotEmpty(t, rejection.Error())
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/internal/confirm"
@@ -33,7 +34,7 @@ func (d *controllerRunner) probeIncarnation(ctx context.Context, b partition.Bro
 	if err != nil {
 		return false
 	}
-	resp, err := control.DecodeLogEndsResponse(got.Head)
+	resp, err := wire.Decode[control.LogEndsResponse](got.Head)
 	if err != nil {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
@@ -187,7 +188,7 @@ func (d *controllerRunner) requestLogEnds(req control.LogEndsRequest) {
 		d.logger.Debug("log ends not received", "broker", req.Broker, "error", err)
 		return // the controller retries
 	}
-	resp, err := control.DecodeLogEndsResponse(got.Head)
+	resp, err := wire.Decode[control.LogEndsResponse](got.Head)
 	if err != nil || resp.Broker != req.Broker {
 		return
 	}

@@ -10,29 +10,27 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-func (d *controllerRunner) handleRegister(ctx context.Context, head []byte, w *wire.Writer) error {
-	req, err := control.DecodeRegisterRequest(head)
+func (d *controllerRunner) handleRegister(ctx context.Context, head []byte) (wire.Message, error) {
+	req, err := wire.Decode[control.RegisterRequest](head)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if req.Cluster != (partition.UUID{}) && req.Cluster != d.quorum.Status().Cluster {
 		// The sender's controller had this address, for example before a recovery from a lost quorum.
-		(&control.RegisterResponse{Code: partition.NotController}).Encode(w)
-		return nil
+		return &control.RegisterResponse{Code: partition.NotController}, nil
 	}
 	d.lastRegistrationTimes.Store(req.Broker.ID, time.Now())
 	resp := callLocalController(ctx, d, control.RegisterResponse{Code: partition.NotController}, req)
 	if old, _ := d.Broker(req.Broker.ID); resp.Code == partition.DuplicateBroker && old.Addr == req.Broker.Addr {
 		d.probeIncarnation(ctx, old) // a broker with a new disk need not wait for the session of its old process to expire
 	}
-	resp.Encode(w)
-	return nil
+	return &resp, nil
 }
 
-func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte, w *wire.Writer) error {
-	req, err := control.DecodeHeartbeatRequest(head)
+func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte) (wire.Message, error) {
+	req, err := wire.Decode[control.HeartbeatRequest](head)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	resp := callLocalController(ctx, d, control.HeartbeatResponse{Code: partition.NotController}, req)
 	if resp.Survey {
@@ -41,12 +39,11 @@ func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte, w *
 	}
 	if resp.Code == partition.OK && !resp.Fenced && !d.holdAcceptedHeartbeat(ctx, req) {
 		if ctx.Err() != nil {
-			return context.Cause(ctx) // a refusal would delay the heartbeat that replaces this one
+			return nil, context.Cause(ctx) // a refusal would delay the heartbeat that replaces this one
 		}
 		resp = control.HeartbeatResponse{Code: partition.NotController}
 	}
-	resp.Encode(w)
-	return nil
+	return &resp, nil
 }
 
 // holdAcceptedHeartbeat delays the response to a heartbeat, and reports whether it may renew the sender's lease.
@@ -64,19 +61,16 @@ func (d *controllerRunner) holdAcceptedHeartbeat(ctx context.Context, req contro
 	return isConfirmed(ctx)
 }
 
-// serveControllerRequest decodes a request, passes it to the local controller and encodes the
-// response. The initial value of resp is sent if the controller does not respond.
-func serveControllerRequest[Q, A any, P interface {
-	*A
-	Encode(w *wire.Writer)
-}](ctx context.Context, d *controllerRunner, head []byte, w *wire.Writer, decode func([]byte) (Q, error), resp P) error {
-	req, err := decode(head)
+// serveControllerRequest decodes a request and passes it to the local controller. It returns fallback if
+// the controller does not respond.
+func serveControllerRequest[Q any, PQ wire.MessageOf[Q], A any, PA wire.MessageOf[A]](
+	ctx context.Context, d *controllerRunner, head []byte, fallback A,
+) (wire.Message, error) {
+	req, err := wire.Decode[Q, PQ](head)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	*resp = callLocalController(ctx, d, *resp, req)
-	resp.Encode(w)
-	return nil
+	return PA(new(callLocalController(ctx, d, fallback, req))), nil
 }
 
 // HandleCreateTopic creates a topic with the given ID. It returns NotController if this broker does

@@ -281,9 +281,8 @@ func (m *brokerMembership) peerDiskResponsive(ctx context.Context, id partition.
 	if err != nil {
 		return false
 	}
-	r := wire.NewReader(got.Head)
-	latency := time.Duration(r.Int64()) * time.Millisecond
-	return r.Rest(nil) == nil && latency < m.cfg.SessionTimeout/3
+	resp, err := wire.Decode[pingResponse](got.Head)
+	return err == nil && time.Duration(resp.diskLatencyMs)*time.Millisecond < m.cfg.SessionTimeout/3
 }
 
 // waitableFlag is a boolean that goroutines can wait to become true. Create one with

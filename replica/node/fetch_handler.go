@@ -39,7 +39,7 @@ func (n *Node) handleFetch(ctx context.Context, m Message) (Message, error) {
 		data = connectivity.Echo(m.Head)
 	}
 	w := x.encodeBuffer.Writer()
-	x.resp.Encode(&w)
+	x.resp.Layout(w.Codec())
 	return Message{Kind: m.Kind, Head: x.encodeBuffer.Take(&w), Data: data}, nil
 }
 

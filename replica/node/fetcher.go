@@ -231,7 +231,7 @@ func (f *fetcher) stopLoop(kind replica.FetchKind) {
 func (f *fetcher) sendFetch(ctx context.Context, r *fetchRound) ([][]byte, error) {
 	x := &r.fetchBuffers
 	w := x.encodeBuffer.Writer()
-	x.req.Encode(&w)
+	x.req.Layout(w.Codec())
 	got, err := f.sharedNodeState.callBroker(ctx, f.leader, Message{Kind: KindFetch, Head: x.encodeBuffer.Take(&w)})
 	if err != nil || r.progress != fetchRequestSent {
 		return nil, err

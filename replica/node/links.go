@@ -209,7 +209,7 @@ func (n *Node) probeContext(p connectivity.Probe, queueing time.Duration) (conte
 func (n *Node) sendProbe(ctx context.Context, p connectivity.Probe) error {
 	w := wire.NewWriter(nil)
 	req := replica.FetchRequest{From: n.self, BrokerEpoch: n.Epoch()}
-	req.Encode(w)
+	req.Layout(w.Codec())
 	p.Pad(w)
 	got, err := n.callBroker(idle.WithProbe(ctx), p.To, Message{Kind: KindFetch, Head: w.Bytes()})
 	if err != nil {

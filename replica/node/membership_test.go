@@ -23,7 +23,7 @@ func TestBrokerStopsWhenAnotherRegistersWithSameID(t *testing.T) {
 			ID: 1, Addr: brokerAddr(1), Directory: n.Directory(), Incarnation: partition.UUID{9, 9},
 		}}
 		w := wire.NewWriter(nil)
-		req.Encode(w)
+		req.Layout(w.Codec())
 		_, err := n.Handle(t.Context(), Message{Kind: KindRegister, Head: w.Bytes()})
 		require.NoError(t, err)
 		err = <-c.brokers[1].runErr

@@ -52,10 +52,8 @@ type Peers interface {
 }
 
 // newMessage returns a message with an encoded head and no data.
-func newMessage(kind Kind, head interface{ Encode(w *wire.Writer) }) Message {
-	w := wire.NewWriter(nil)
-	head.Encode(w)
-	return Message{Kind: kind, Head: w.Bytes()}
+func newMessage(kind Kind, head wire.Message) Message {
+	return Message{Kind: kind, Head: wire.Encode(head)}
 }
 
 // Handle serves a message from another broker. It returns promptly once ctx is canceled.
@@ -63,43 +61,58 @@ func (n *Node) Handle(ctx context.Context, m Message) (Message, error) {
 	if m.Kind == KindFetch {
 		return n.handleFetch(ctx, m)
 	}
-	w := wire.NewWriter(nil)
-	var err error
+	resp, err := n.respond(ctx, m)
+	if err != nil {
+		return Message{Kind: m.Kind}, err
+	}
+	return newMessage(m.Kind, resp), nil
+}
+
+// respond serves a message that is not a fetch.
+func (n *Node) respond(ctx context.Context, m Message) (wire.Message, error) {
 	switch m.Kind {
 	case KindPing:
 		n.recordAnnouncedSlack(m.Head)
-		err = context.Cause(n.ctx) // a stopping broker counts as down, even though its link still works
-		w.Int64(n.disk.latency(time.Now()).Milliseconds())
-		n.timekeeper.encodePingClock(w)
+		now := time.Now()
+		resp := &pingResponse{diskLatencyMs: n.disk.latency(now).Milliseconds(), hasClock: true, clockMs: n.timekeeper.clock.Machine(now).UnixMilli()}
+		return resp, context.Cause(n.ctx) // a stopping broker counts as down, even though its link still works
 	case KindRegister:
-		err = n.handleRegister(ctx, m.Head, w)
+		return n.handleRegister(ctx, m.Head)
 	case KindHeartbeat:
-		err = n.handleHeartbeat(ctx, m.Head, w)
+		return n.handleHeartbeat(ctx, m.Head)
 	case KindAlterISR:
-		err = serveControllerRequest(ctx, n.controllerRunner, m.Head, w, replica.DecodeAlterISR, &replica.AlterISRAnswer{Code: partition.NotController})
+		return serveControllerRequest[replica.AlterISR](ctx, n.controllerRunner, m.Head, replica.AlterISRAnswer{Code: partition.NotController})
 	case KindDiscard:
-		err = serveControllerRequest(ctx, n.controllerRunner, m.Head, w, replica.DecodeDiscard, &replica.DiscardAnswer{Code: partition.NotController})
+		return serveControllerRequest[replica.Discard](ctx, n.controllerRunner, m.Head, replica.DiscardAnswer{Code: partition.NotController})
 	case KindLogEnds:
-		err = n.handleLogEnds(m.Head, w)
+		return n.handleLogEnds(m.Head)
 	default:
-		err = ErrUnknownKind
+		return nil, ErrUnknownKind
 	}
-	return Message{Kind: m.Kind, Head: w.Bytes()}, err
 }
 
-func (n *Node) handleLogEnds(head []byte, w *wire.Writer) error {
-	if poll, isPoll := leadership.DecodePoll(head); isPoll {
-		resp := n.answerPoll(poll)
-		resp.Encode(w)
-		return nil
+// A pingResponse is the response to a message of KindPing.
+type pingResponse struct {
+	diskLatencyMs int64
+	hasClock      bool
+	clockMs       int64 // the machine's Unix time
+}
+
+// Layout implements [wire.Message].
+func (m *pingResponse) Layout(c *wire.Codec) {
+	c.Int64(&m.diskLatencyMs)
+	c.FieldWith(1, &m.hasClock, func() { c.Int64(&m.clockMs) })
+}
+
+func (n *Node) handleLogEnds(head []byte) (wire.Message, error) {
+	if poll, err := wire.Decode[leadership.Poll](head); err == nil {
+		return new(n.answerPoll(poll)), nil
 	}
-	req, err := control.DecodeLogEndsRequest(head)
+	req, err := wire.Decode[control.LogEndsRequest](head)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	resp := req.Answer(n.self, n.Epoch(), n.logEnd)
-	resp.Encode(w)
-	return nil
+	return new(req.Answer(n.self, n.Epoch(), n.logEnd)), nil
 }
 
 // logEnd reports how complete the local replica of a partition is, for use in leader elections.

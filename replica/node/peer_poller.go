@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/leadership"
@@ -98,7 +99,7 @@ func (c *sharedNodeState) sendPoll(poll leadership.Poll) ([]leadership.Report, e
 	if err != nil {
 		return nil, err
 	}
-	resp, err := leadership.DecodeResponse(got.Head)
+	resp, err := wire.Decode[leadership.Response](got.Head)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"log/slog"
 
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -55,7 +56,7 @@ func (m *brokerMembership) requestRebuild(id partition.ID, lastActive log.Epoch)
 		return
 	}
 	m.workers.Go(func() {
-		resp, err := callControllerAndAwaitCommit(m, newMessage(KindDiscard, &d), replica.DecodeDiscardAnswer)
+		resp, err := callControllerAndAwaitCommit(m, newMessage(KindDiscard, &d), wire.Decode[replica.DiscardAnswer])
 		if err == nil {
 			err = resp.Code.Err()
 		}

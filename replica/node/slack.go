@@ -13,13 +13,14 @@ import (
 
 // A slackAnnouncement is the optional head of a ping. Earlier releases ignore it.
 type slackAnnouncement struct {
-	from  partition.BrokerID
-	slack time.Duration
+	from    partition.BrokerID
+	slackMs int32
 }
 
-func (a slackAnnouncement) Encode(w *wire.Writer) {
-	w.Int32(int32(a.from))
-	w.Int32(int32(a.slack.Milliseconds()))
+// Layout implements [wire.Message].
+func (a *slackAnnouncement) Layout(c *wire.Codec) {
+	c.Int32(&a.from)
+	c.Int32(&a.slackMs)
 }
 
 // Slack returns the time to add to a timeout between brokers. It is zero unless the process of this
@@ -46,7 +47,7 @@ func (c *sharedNodeState) needsAnnouncement(slack time.Duration) bool {
 func (c *sharedNodeState) runSlackAnnouncements() {
 	c.onEachTick(c.tickers.slackAnnouncements, func() time.Time {
 		own := c.processSlack()
-		ping := newMessage(KindPing, slackAnnouncement{c.self, own})
+		ping := newMessage(KindPing, &slackAnnouncement{c.self, int32(own.Milliseconds())})
 		for _, b := range c.Brokers() {
 			if b.ID == c.self {
 				continue
@@ -66,9 +67,8 @@ func (c *sharedNodeState) recordAnnouncedSlack(head []byte) {
 	if len(head) == 0 {
 		return
 	}
-	r := wire.NewReader(head)
-	from, slack := partition.BrokerID(r.Int32()), time.Duration(r.Int32())*time.Millisecond
-	if _, known := c.Broker(from); known && r.Rest(nil) == nil {
-		c.busyPeers.Record(from, slack, c.cfg.SessionTimeout)
+	a, err := wire.Decode[slackAnnouncement](head)
+	if _, known := c.Broker(a.from); known && err == nil {
+		c.busyPeers.Record(a.from, time.Duration(a.slackMs)*time.Millisecond, c.cfg.SessionTimeout)
 	}
 }

@@ -24,10 +24,6 @@ const (
 	outvotedClockPollInterval = time.Minute
 	// runningTimeSaveInterval bounds the running time that a crash loses while the clock is behind.
 	runningTimeSaveInterval = time.Hour
-
-	// pingFieldClock is the optional field of a ping's response that has the machine's time, in Unix
-	// milliseconds.
-	pingFieldClock = 1
 )
 
 // A timekeeper feeds the broker's [retention.Timeline] with the wall clock, as the majority of the brokers
@@ -176,34 +172,19 @@ func (k *timekeeper) pollPeers() (ahead []time.Duration, ok bool) {
 		alone = alone && b.Fenced
 		calls.Go(func() {
 			got, err := n.callBroker(ctx, b.ID, Message{Kind: KindPing})
-			mu.Lock()
-			defer mu.Unlock()
-			if ok = ok || err == nil; err != nil {
+			if err != nil {
 				return
 			}
-			if theirs, has := decodePingClock(got.Head); has {
-				ahead = append(ahead, theirs.Sub(k.clock.Machine(time.Now())))
+			mu.Lock()
+			defer mu.Unlock()
+			ok = true
+			if resp, err := wire.Decode[pingResponse](got.Head); err == nil && resp.hasClock {
+				ahead = append(ahead, time.UnixMilli(resp.clockMs).Sub(k.clock.Machine(time.Now())))
 			}
 		})
 	}
 	calls.Wait()
 	return ahead, ok || alone
-}
-
-func (k *timekeeper) encodePingClock(w *wire.Writer) {
-	w.Field(pingFieldClock, func(w *wire.Writer) { w.Int64(k.clock.Machine(time.Now()).UnixMilli()) })
-}
-
-// decodePingClock returns false for the response of an earlier release.
-func decodePingClock(head []byte) (clock time.Time, ok bool) {
-	r := wire.NewReader(head)
-	r.Int64() // the disk's latency
-	err := r.Rest(func(tag int, field *wire.Reader) {
-		if tag == pingFieldClock {
-			clock, ok = time.UnixMilli(field.Int64()), true
-		}
-	})
-	return clock, ok && err == nil
 }
 
 // advance applies the result of pollPeers, if any, and moves the timeline to the present.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/hex"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -31,14 +32,14 @@ func TestTimekeeperReportsAStepUntilProducersMayBeIdle(t *testing.T) {
 }
 
 func TestPingResponseHasAnOptionalClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var w wire.Writer
-		w.Int64(7)
-		_, ok := decodePingClock(w.Bytes())
-		require.False(t, ok, "the response of an earlier release")
-		new(timekeeper).encodePingClock(&w)
-		got, ok := decodePingClock(w.Bytes())
-		require.True(t, ok)
-		require.WithinDuration(t, time.Now(), got, 0)
-	})
+	for encoded, want := range map[string]pingResponse{
+		"0000000000000007":                          {diskLatencyMs: 7},
+		"0000000000000007" + "01080000000000000009": {diskLatencyMs: 7, hasClock: true, clockMs: 9},
+	} {
+		b := wire.Encode(&want)
+		require.Equal(t, encoded, hex.EncodeToString(b))
+		got, err := wire.Decode[pingResponse](b)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
 }

@@ -100,58 +100,67 @@ func (q *Quorum) handleVoterChangeRequest(ctx context.Context, body []byte) ([]b
 	return encodeVoterChangeResponse(engineRequestResult{index, err}), nil
 }
 
+type voterChangeRequest struct {
+	cluster partition.UUID
+	change  Change
+}
+
+func layOutVoterChangeRequest(m *voterChangeRequest, c *wire.Codec) {
+	c.ID(&m.cluster)
+	layOutMember(&m.change.Add, c)
+	c.Int32(&m.change.Remove)
+}
+
 func encodeVoterChangeRequest(cluster partition.UUID, c Change) []byte {
-	w := newEnvelope(kindVoterChangeRequest)
-	w.ID(cluster)
-	encodeMember(w, c.Add)
-	w.Int32(int32(c.Remove))
-	return w.Bytes()
+	return encodeMessage(kindVoterChangeRequest, voterChangeRequest{cluster, c}, layOutVoterChangeRequest)
 }
 
 func decodeVoterChangeRequest(body []byte) (partition.UUID, Change, error) {
-	r := wire.NewReader(body)
-	cluster := partition.UUID(r.ID())
-	c := Change{Add: decodeMember(r), Remove: partition.BrokerID(r.Int32())}
-	if err := r.Rest(nil); err != nil {
-		return cluster, c, malformedError(err)
-	}
-	return cluster, c, nil
+	m, err := decodeMessage(body, layOutVoterChangeRequest)
+	return m.cluster, m.change, err
 }
 
 // voterChangeErrorsByCode lists the errors that a change response can identify. An error's position
 // is its code on the wire. Any other error is reported as an unknown outcome.
 var voterChangeErrorsByCode = []error{nil, ErrNotLeader, ErrBusy, ErrBadChange, ErrDropped, ErrClosed, ErrNoChange}
 
+type voterChangeResponse struct {
+	code  uint8 // see voterChangeErrorsByCode
+	index log.Offset
+	text  string
+}
+
+func layOutVoterChangeResponse(m *voterChangeResponse, c *wire.Codec) {
+	c.Uint8(&m.code)
+	c.Int64(&m.index)
+	c.Check(m.index >= 0, "index")
+	c.Text(&m.text, maxAddrLen)
+}
+
 func encodeVoterChangeResponse(result engineRequestResult) []byte {
-	code, text := uint8(len(voterChangeErrorsByCode)), ""
+	m := voterChangeResponse{code: uint8(len(voterChangeErrorsByCode)), index: result.index}
 	for i, known := range voterChangeErrorsByCode {
 		if errors.Is(result.err, known) && !errors.Is(result.err, ErrOutcomeUnknown) {
-			code = uint8(i)
+			m.code = uint8(i)
 		}
 	}
 	if result.err != nil {
-		text = result.err.Error()
+		m.text = result.err.Error()
 	}
-	w := newEnvelope(kindVoterChangeResponse)
-	w.Uint8(code)
-	w.Int64(int64(result.index))
-	w.String(text[:min(len(text), maxAddrLen)])
-	return w.Bytes()
+	return encodeMessage(kindVoterChangeResponse, m, layOutVoterChangeResponse)
 }
 
 func decodeVoterChangeResponse(body []byte) (engineRequestResult, error) {
-	r := wire.NewReader(body)
-	code, index, text := r.Uint8(), log.Offset(r.Int64()), r.String(maxAddrLen)
-	if err := r.Rest(nil); err != nil || index < 0 {
-		return engineRequestResult{}, malformedError(err)
-	}
+	m, err := decodeMessage(body, layOutVoterChangeResponse)
 	switch {
-	case code == 0:
-		return engineRequestResult{index: index}, nil
-	case int(code) >= len(voterChangeErrorsByCode):
-		return engineRequestResult{err: &outcomeUnknownError{errors.New(text)}}, nil
-	case text == voterChangeErrorsByCode[code].Error():
-		return engineRequestResult{err: voterChangeErrorsByCode[code]}, nil
+	case err != nil:
+		return engineRequestResult{}, err
+	case m.code == 0:
+		return engineRequestResult{index: m.index}, nil
+	case int(m.code) >= len(voterChangeErrorsByCode):
+		return engineRequestResult{err: &outcomeUnknownError{errors.New(m.text)}}, nil
+	case m.text == voterChangeErrorsByCode[m.code].Error():
+		return engineRequestResult{err: voterChangeErrorsByCode[m.code]}, nil
 	}
-	return engineRequestResult{err: fmt.Errorf("%w: the leader says %q", voterChangeErrorsByCode[code], text)}, nil
+	return engineRequestResult{err: fmt.Errorf("%w: the leader says %q", voterChangeErrorsByCode[m.code], m.text)}, nil
 }

@@ -253,13 +253,6 @@ func sampleMessages() [][]byte {
 	}
 }
 
-// A voterChangeRequest holds the fields of a kindVoterChangeRequest message, so that reencode can
-// handle it.
-type voterChangeRequest struct {
-	cluster partition.UUID
-	change  Change
-}
-
 func encodeVoterChangeRequestStruct(o voterChangeRequest) []byte {
 	return encodeVoterChangeRequest(o.cluster, o.change)
 }

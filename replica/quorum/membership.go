@@ -183,23 +183,21 @@ func (ms membership) validate() error {
 	return nil
 }
 
-func (ms membership) encode(w *wire.Writer) {
-	encodeMembers(w, ms.voters)
-	encodeMembers(w, ms.learners)
+func layOutMembership(ms *membership, c *wire.Codec) {
+	layOutMembers(&ms.voters, c)
+	layOutMembers(&ms.learners, c)
 }
 
-func decodeMembership(r *wire.Reader) membership {
-	return membership{voters: decodeMembers(r), learners: decodeMembers(r)}
+func layOutMembers(members *[]Member, c *wire.Codec) {
+	for m := range c.List(members, maxVoters, 4+16+1) {
+		layOutMember(m, c)
+	}
 }
 
-func encodeMember(w *wire.Writer, m Member) {
-	w.Int32(int32(m.ID))
-	w.ID(m.Directory)
-	w.String(m.Addr)
-}
-
-func decodeMember(r *wire.Reader) Member {
-	return Member{ID: partition.BrokerID(r.Int32()), Directory: r.ID(), Addr: r.String(maxAddrLen)}
+func layOutMember(m *Member, c *wire.Codec) {
+	c.Int32(&m.ID)
+	c.ID(&m.Directory)
+	c.String(&m.Addr, maxAddrLen)
 }
 
 // encode returns the change as a raft ConfChangeV2. Its context holds the fields that raft does not
@@ -212,7 +210,7 @@ func (c confChange) encode() *pb.ConfChangeV2 {
 	var w wire.Writer
 	w.Uint8(1)
 	w.Uint8(c.kind)
-	encodeMember(&w, c.member)
+	w.Write(c.member, layOutMember)
 	kind := pb.ConfChangeRemoveNode
 	switch c.kind {
 	case confChangeAddLearner:
@@ -230,7 +228,7 @@ func (c confChange) encode() *pb.ConfChangeV2 {
 func decodeConfChange(context []byte) (confChange, error) {
 	r := wire.NewReader(context)
 	version := r.Uint8()
-	c := confChange{kind: r.Uint8(), member: decodeMember(r)}
+	c := confChange{kind: r.Uint8(), member: r.Read(layOutMember)}
 	if err := r.Done(); err != nil {
 		return confChange{}, fmt.Errorf("change of the voters: %w", err)
 	}

@@ -68,24 +68,31 @@ type helloMessage struct {
 
 // A raftBatch carries raft messages from one member to another.
 type raftBatch struct {
-	cluster  partition.UUID
-	toRaftID uint64
-	from     Member
-	messages []*pb.Message
-
-	fingerprints []logFingerprint // optional wire field 1
+	cluster      partition.UUID
+	toRaftID     uint64
+	from         Member
+	marshaled    [][]byte      // the form of the messages on the wire
+	messages     []*pb.Message // set by decodeRaftBatch
+	fingerprints []logFingerprint
 }
 
-const (
-	logFingerprintsFieldTag         = 1
-	maxRangeChecksumsPerFingerprint = 32 // per fingerprint
-)
+const maxRangeChecksumsPerFingerprint = 32
 
-func newEnvelope(kind uint8) *wire.Writer {
-	var w wire.Writer
-	w.Uint8(messageVersion)
-	w.Uint8(kind)
-	return &w
+// encodeMessage returns a whole message, with its envelope.
+func encodeMessage[M any](kind uint8, m M, layout func(*M, *wire.Codec)) []byte {
+	w := wire.NewWriter(append(make([]byte, 0, 128), messageVersion, kind))
+	w.Write(m, layout)
+	return w.Bytes()
+}
+
+// decodeMessage decodes the body of a message.
+func decodeMessage[M any](body []byte, layout func(*M, *wire.Codec)) (m M, err error) {
+	r := wire.NewReader(body)
+	decoded := r.Read(layout)
+	if err := r.Finish(); err != nil {
+		return m, malformedError(err)
+	}
+	return decoded, nil
 }
 
 func parseEnvelope(msg []byte) (kind uint8, body []byte, err error) {
@@ -107,7 +114,7 @@ func encodeFixedSizeMessage(kind uint8, m any) []byte {
 func decodeFixedSizeMessage[T any](body []byte) (m T, err error) {
 	n, err := binary.Decode(body, binary.BigEndian, &m)
 	if err == nil {
-		err = wire.NewReader(body[n:]).Rest(nil)
+		err = wire.NewReader(body[n:]).Finish()
 	}
 	if err != nil {
 		return m, malformedError(err)
@@ -115,97 +122,59 @@ func decodeFixedSizeMessage[T any](body []byte) (m T, err error) {
 	return m, nil
 }
 
-func encodeHello(h helloMessage) []byte {
-	w := newEnvelope(kindHello)
-	w.Int32(int32(h.ID))
-	w.ID(h.Directory)
-	w.Count(len(h.Voters))
-	for _, id := range h.Voters {
-		w.Int32(int32(id))
+func layOutHello(h *helloMessage, c *wire.Codec) {
+	c.Int32(&h.ID)
+	c.ID(&h.Directory)
+	c.Check(h.ID >= 1 && h.Directory != (partition.UUID{}), "sender")
+	c.Int32s(&h.Voters, maxVoters)
+	c.ID(&h.Cluster)
+	layOutMembers(&h.Members, c)
+	c.Field(predecessorsFieldTag, func() { layOutPredecessors(&h.Predecessors, c) })
+	if c.Decoding() && (h.Cluster != (partition.UUID{}) || len(h.Members) > 0) {
+		c.Fail(h.initialCluster.validate())
 	}
-	w.ID(h.Cluster)
-	encodeMembers(w, h.Members)
-	h.encodeOptionalFields(w)
-	return w.Bytes()
 }
 
-func decodeHello(body []byte) (helloMessage, error) {
-	r := wire.NewReader(body)
-	h := helloMessage{ID: partition.BrokerID(r.Int32()), Directory: r.ID()}
-	for range r.Count(maxVoters, 4) {
-		h.Voters = append(h.Voters, partition.BrokerID(r.Int32()))
+func encodeHello(h helloMessage) []byte { return encodeMessage(kindHello, h, layOutHello) }
+
+func decodeHello(body []byte) (helloMessage, error) { return decodeMessage(body, layOutHello) }
+
+func layOutRaftBatch(b *raftBatch, c *wire.Codec) {
+	size := 0
+	for _, m := range b.marshaled {
+		size += len(m) + 10
 	}
-	h.Cluster = r.ID()
-	h.Members = decodeMembers(r)
-	if err := r.Rest(h.decodeOptionalField); err != nil {
-		return helloMessage{}, malformedError(err)
+	c.Grow(size)
+	c.ID(&b.cluster)
+	c.Int64(&b.toRaftID)
+	layOutMember(&b.from, c)
+	for m := range c.List(&b.marshaled, maxBatchMessages, 1) {
+		c.Blob(m, maxEncodedMessageBytes)
 	}
-	if h.ID < 1 || h.Directory == (partition.UUID{}) {
-		return helloMessage{}, fmt.Errorf("%w: hello of nobody", errMalformed)
-	}
-	if h.Cluster == (partition.UUID{}) && len(h.Members) == 0 {
-		return h, nil
-	}
-	if err := h.initialCluster.validate(); err != nil {
-		return helloMessage{}, malformedError(err)
-	}
-	return h, nil
+	c.Field(1, func() {
+		for f := range c.List(&b.fingerprints, maxBatchMessages, 8+8+1+1) {
+			c.Int64(&f.index)
+			c.Int64(&f.term)
+			c.Bool(&f.committed)
+			for r := range c.List(&f.rangeChecksums, maxRangeChecksumsPerFingerprint, 8+8) {
+				c.Int64(&r.entryCount)
+				c.Int64(&r.checksum)
+			}
+		}
+	})
 }
 
 // encodeRaftBatch encodes a batch of individually marshaled raft messages.
 func encodeRaftBatch(cluster partition.UUID, to uint64, from Member, messages [][]byte, fingerprints ...logFingerprint) []byte {
-	size := 128
-	for _, m := range messages {
-		size += len(m) + 10
-	}
-	w := wire.NewWriter(make([]byte, 0, size))
-	w.Uint8(messageVersion)
-	w.Uint8(kindRaftBatch)
-	w.ID(cluster)
-	w.Int64(int64(to))
-	encodeMember(w, from)
-	w.Count(len(messages))
-	for _, m := range messages {
-		w.Blob(m)
-	}
-	if len(fingerprints) > 0 {
-		w.Field(logFingerprintsFieldTag, func(w *wire.Writer) { encodeLogFingerprints(w, fingerprints) })
-	}
-	return w.Bytes()
-}
-
-func encodeLogFingerprints(w *wire.Writer, fingerprints []logFingerprint) {
-	w.Count(len(fingerprints))
-	for _, f := range fingerprints {
-		w.Int64(int64(f.index))
-		w.Int64(int64(f.term))
-		w.Bool(f.committed)
-		w.Count(len(f.rangeChecksums))
-		for _, r := range f.rangeChecksums {
-			w.Int64(int64(r.entryCount))
-			w.Int64(int64(r.checksum))
-		}
-	}
-}
-
-func decodeLogFingerprints(r *wire.Reader) []logFingerprint {
-	var fingerprints []logFingerprint
-	for range r.Count(maxBatchMessages, 8+8+1+1) {
-		f := logFingerprint{entryID: entryID{uint64(r.Int64()), uint64(r.Int64())}, committed: r.Bool()}
-		for range r.Count(maxRangeChecksumsPerFingerprint, 8+8) {
-			f.rangeChecksums = append(f.rangeChecksums, rangeChecksum{uint64(r.Int64()), uint64(r.Int64())})
-		}
-		fingerprints = append(fingerprints, f)
-	}
-	return fingerprints
+	batch := raftBatch{cluster: cluster, toRaftID: to, from: from, marshaled: messages, fingerprints: fingerprints}
+	return encodeMessage(kindRaftBatch, batch, layOutRaftBatch)
 }
 
 func decodeRaftBatch(body []byte) (raftBatch, error) {
-	r := wire.NewReader(body)
-	batch := raftBatch{cluster: r.ID(), toRaftID: uint64(r.Int64()), from: decodeMember(r)}
-	for range r.Count(maxBatchMessages, 1) {
+	batch, err := decodeMessage(body, layOutRaftBatch)
+	for _, marshaled := range batch.marshaled {
 		m := new(pb.Message)
-		if err := proto.Unmarshal(r.Blob(maxEncodedMessageBytes), m); err != nil {
+		if err := proto.Unmarshal(marshaled, m); err != nil {
 			return raftBatch{}, malformedError(err)
 		}
 		if !isValidPeerMessage(m) || m.GetTo() != batch.toRaftID {
@@ -213,15 +182,8 @@ func decodeRaftBatch(body []byte) (raftBatch, error) {
 		}
 		batch.messages = append(batch.messages, m)
 	}
-	err := r.Rest(func(field int, content *wire.Reader) {
-		if field == logFingerprintsFieldTag {
-			batch.fingerprints = decodeLogFingerprints(content)
-		}
-	})
-	if err != nil {
-		return raftBatch{}, malformedError(err)
-	}
-	return batch, nil
+	batch.marshaled = nil
+	return batch, err
 }
 
 // isValidPeerMessage reports whether m is a well-formed message of a type that a peer may send.

@@ -66,7 +66,7 @@ func encodeSnapshot(s snapshot) []byte {
 	w.ID(s.cluster)
 	w.Int64(int64(s.index))
 	w.Int64(int64(s.term))
-	s.membership.encode(w)
+	w.Write(s.membership, layOutMembership)
 	w.Blob(s.state)
 	return w.Bytes()
 }
@@ -75,7 +75,7 @@ func decodeSnapshot(b []byte) (snapshot, error) {
 	r := wire.NewReader(b)
 	s := snapshot{cluster: r.ID()}
 	s.index, s.term = uint64(r.Int64()), uint64(r.Int64())
-	s.membership = decodeMembership(r)
+	s.membership = r.Read(layOutMembership)
 	s.state = r.Blob(maxSnapshotBytes)
 	if err := r.Done(); err != nil {
 		return snapshot{}, fmt.Errorf("metadata snapshot: %w", err)

@@ -29,21 +29,19 @@ type snapshotChunkResponse struct {
 	data      []byte
 }
 
-func encodeChunkResponse(c snapshotChunkResponse) []byte {
-	w := newEnvelope(kindSnapshotChunkResponse)
-	w.Int64(c.totalSize)
-	w.Int64(int64(c.checksum))
-	w.Blob(c.data)
-	return w.Bytes()
+func layOutChunkResponse(m *snapshotChunkResponse, c *wire.Codec) {
+	c.Int64(&m.totalSize)
+	c.Check(m.totalSize >= 0 && m.totalSize <= maxSnapshotBytes+1<<16, "snapshot size")
+	c.Int64(&m.checksum)
+	c.Blob(&m.data, maxChunkBytes)
+}
+
+func encodeChunkResponse(m snapshotChunkResponse) []byte {
+	return encodeMessage(kindSnapshotChunkResponse, m, layOutChunkResponse)
 }
 
 func decodeChunkResponse(body []byte) (snapshotChunkResponse, error) {
-	r := wire.NewReader(body)
-	c := snapshotChunkResponse{totalSize: r.Int64(), checksum: uint64(r.Int64()), data: r.Blob(maxChunkBytes)}
-	if err := r.Rest(nil); err != nil || c.totalSize < 0 || c.totalSize > maxSnapshotBytes+1<<16 {
-		return snapshotChunkResponse{}, malformedError(err)
-	}
-	return c, nil
+	return decodeMessage(body, layOutChunkResponse)
 }
 
 // A snapshotDownloadFailure notifies the leader that an announced snapshot could not be downloaded.

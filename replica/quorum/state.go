@@ -127,7 +127,7 @@ func encodeState(state durableState) []byte {
 	w.Int64(int64(state.Term))
 	w.Int64(int64(state.Vote))
 	w.Int64(int64(state.Commit))
-	encodeMembers(&w, state.Members)
+	w.Write(state.Members, layOutMembers)
 	switch {
 	case state.IsObserver:
 		w.Uint8(memberKindObserver)
@@ -138,13 +138,13 @@ func encodeState(state durableState) []byte {
 		w.Int64(int64(state.Incarnation))
 	}
 	if state.fileFormatVersion() >= 4 {
-		state.encodePredecessors(&w)
+		w.Write(state.Predecessors, layOutPredecessors)
 		w.Bool(state.isReplaced())
 	}
 	if state.isReplaced() {
 		w.ID(state.Successor.Cluster)
-		encodeMembers(&w, state.Successor.Members)
-		state.Successor.encodePredecessors(&w)
+		w.Write(state.Successor.Members, layOutMembers)
+		w.Write(state.Successor.Predecessors, layOutPredecessors)
 	}
 	return w.Bytes()
 }
@@ -158,7 +158,7 @@ func decodeState(b []byte) (durableState, error) {
 	state.Term = uint64(r.Int64())
 	state.Vote = uint64(r.Int64())
 	state.Commit = uint64(r.Int64())
-	state.Members = decodeMembers(r)
+	state.Members = r.Read(layOutMembers)
 	if r.Err() == nil && r.Left() > 0 {
 		standing := r.Uint8()
 		state.AddedAfterBootstrap, state.IsObserver = standing == memberKindAddedLater, standing == memberKindObserver
@@ -186,10 +186,10 @@ func decodeState(b []byte) (durableState, error) {
 
 // decodeSuccession decodes the fields of version 4.
 func (state *durableState) decodeSuccession(r *wire.Reader) error {
-	state.decodePredecessors(r)
+	state.Predecessors = r.Read(layOutPredecessors)
 	if r.Bool() {
-		state.Successor = initialCluster{Cluster: r.ID(), Members: decodeMembers(r)}
-		state.Successor.decodePredecessors(r)
+		state.Successor = initialCluster{Cluster: r.ID(), Members: r.Read(layOutMembers)}
+		state.Successor.Predecessors = r.Read(layOutPredecessors)
 		return cmp.Or(r.Err(), state.Successor.validate())
 	}
 	if r.Err() == nil && len(state.Predecessors) == 0 {
@@ -219,18 +219,3 @@ func (c initialCluster) validate() error {
 
 // contains reports whether m, with this directory ID, is one of the initial voters.
 func (c initialCluster) contains(m Member) bool { return memberIndex(c.Members, m) >= 0 }
-
-func encodeMembers(w *wire.Writer, members []Member) {
-	w.Count(len(members))
-	for _, m := range members {
-		encodeMember(w, m)
-	}
-}
-
-func decodeMembers(r *wire.Reader) []Member {
-	var members []Member
-	for range r.Count(maxVoters, 4+16+1) {
-		members = append(members, decodeMember(r))
-	}
-	return members
-}

@@ -27,33 +27,10 @@ func (c initialCluster) succeeds(cluster partition.UUID) bool {
 	return slices.Contains(c.Predecessors, cluster)
 }
 
-func (c initialCluster) encodePredecessors(w *wire.Writer) {
-	w.Count(len(c.Predecessors))
-	for _, id := range c.Predecessors {
-		w.ID(id)
-	}
-}
-
-func (c *initialCluster) decodePredecessors(r *wire.Reader) {
-	for range r.Count(maxPredecessors, 16) {
-		c.Predecessors = append(c.Predecessors, r.ID())
-	}
-}
+func layOutPredecessors(ids *[]partition.UUID, c *wire.Codec) { c.IDs(ids, maxPredecessors) }
 
 // predecessorsFieldTag is the optional field of a hello and of an update that lists predecessors.
 const predecessorsFieldTag = 15
-
-func (c initialCluster) encodeOptionalFields(w *wire.Writer) {
-	if len(c.Predecessors) > 0 {
-		w.Field(predecessorsFieldTag, c.encodePredecessors)
-	}
-}
-
-func (c *initialCluster) decodeOptionalField(field int, r *wire.Reader) {
-	if field == predecessorsFieldTag {
-		c.decodePredecessors(r)
-	}
-}
 
 // A replacedClusterError stops a member whose cluster has a successor. It matches
 // [replica.ErrOldDirectory].

@@ -33,86 +33,61 @@ type observerUpdate struct {
 	moved bool // the sender's [Engine.HasMoved]
 }
 
-// movedFieldTag is the optional field of an update that is present if moved is true.
-const movedFieldTag = 16
-
 // An observerUpdateEntry is a committed entry in an update. Its position determines its index.
 type observerUpdateEntry struct {
 	isRaftInternal bool // an entry of the quorum itself, with no data to apply
 	data           []byte
 }
 
+func layOutFetchRequest(f *fetchRequest, c *wire.Codec) {
+	c.ID(&f.cluster)
+	layOutMember(&f.from, c)
+	c.Fail(f.from.validate())
+	c.Int64(&f.afterIndex)
+	c.Check(f.afterIndex < maxIndex, "index")
+}
+
 func encodeFetchRequest(f fetchRequest) []byte {
-	w := newEnvelope(kindFetchRequest)
-	w.ID(f.cluster)
-	encodeMember(w, f.from)
-	w.Int64(int64(f.afterIndex))
-	return w.Bytes()
+	return encodeMessage(kindFetchRequest, f, layOutFetchRequest)
 }
 
 func decodeFetchRequest(body []byte) (fetchRequest, error) {
-	r := wire.NewReader(body)
-	f := fetchRequest{cluster: r.ID(), from: decodeMember(r), afterIndex: uint64(r.Int64())}
-	if err := r.Rest(nil); err != nil || f.afterIndex >= maxIndex || f.from.validate() != nil {
-		return fetchRequest{}, malformedError(err)
-	}
-	return f, nil
+	return decodeMessage(body, layOutFetchRequest)
 }
 
-func encodeObserverUpdate(u observerUpdate) []byte {
+func layOutObserverUpdate(u *observerUpdate, c *wire.Codec) {
 	size := 1024
 	for _, e := range u.entries {
 		size += len(e.data) + 8
 	}
-	w := wire.NewWriter(make([]byte, 0, size))
-	w.Uint8(messageVersion)
-	w.Uint8(kindObserverUpdate)
-	w.Bool(u.voterAddressesOnly)
-	w.ID(u.Cluster)
-	encodeMembers(w, u.Members)
-	u.membership.encode(w)
-	w.Int64(int64(u.term))
-	w.Int32(int32(u.leader.ID))
-	w.String(u.leader.Addr)
-	w.Int64(int64(u.commitIndex))
-	w.Int64(int64(u.snapshotToDownload.index))
-	w.Int64(int64(u.snapshotToDownload.term))
-	w.Int64(int64(u.firstIndex))
-	w.Count(len(u.entries))
-	for _, e := range u.entries {
-		w.Bool(e.isRaftInternal)
-		w.Blob(e.data)
+	c.Grow(size)
+	c.Bool(&u.voterAddressesOnly)
+	c.ID(&u.Cluster)
+	layOutMembers(&u.Members, c)
+	layOutMembership(&u.membership, c)
+	c.Int64(&u.term)
+	c.Int32(&u.leader.ID)
+	c.String(&u.leader.Addr, maxAddrLen)
+	c.Int64(&u.commitIndex)
+	c.Int64(&u.snapshotToDownload.index)
+	c.Int64(&u.snapshotToDownload.term)
+	c.Int64(&u.firstIndex)
+	for e := range c.List(&u.entries, maxObserverUpdateEntries, 2) {
+		c.Bool(&e.isRaftInternal)
+		c.Blob(&e.data, 2*maxEntryBytes)
 	}
-	u.encodeOptionalFields(w)
-	if u.moved {
-		w.Field(movedFieldTag, func(w *wire.Writer) { w.Bool(true) })
-	}
-	return w.Bytes()
+	c.Field(predecessorsFieldTag, func() { layOutPredecessors(&u.Predecessors, c) })
+	c.Flag(16, &u.moved)
+}
+
+func encodeObserverUpdate(u observerUpdate) []byte {
+	return encodeMessage(kindObserverUpdate, u, layOutObserverUpdate)
 }
 
 func decodeObserverUpdate(body []byte) (observerUpdate, error) {
-	r := wire.NewReader(body)
-	u := observerUpdate{voterAddressesOnly: r.Bool()}
-	u.Cluster = r.ID()
-	u.Members = decodeMembers(r)
-	u.membership = decodeMembership(r)
-	u.term = uint64(r.Int64())
-	u.leader = Voter{ID: partition.BrokerID(r.Int32()), Addr: r.String(maxAddrLen)}
-	u.commitIndex = uint64(r.Int64())
-	u.snapshotToDownload = entryID{uint64(r.Int64()), uint64(r.Int64())}
-	u.firstIndex = uint64(r.Int64())
-	for range r.Count(maxObserverUpdateEntries, 2) {
-		u.entries = append(u.entries, observerUpdateEntry{isRaftInternal: r.Bool(), data: r.Blob(2 * maxEntryBytes)})
-	}
-	err := r.Rest(func(field int, content *wire.Reader) {
-		if field == movedFieldTag {
-			u.moved = content.Bool()
-			return
-		}
-		u.decodeOptionalField(field, content)
-	})
+	u, err := decodeMessage(body, layOutObserverUpdate)
 	if err != nil {
-		return observerUpdate{}, malformedError(err)
+		return observerUpdate{}, err
 	}
 	if err := u.initialCluster.validate(); err != nil {
 		return observerUpdate{}, malformedError(err)
@@ -123,7 +98,7 @@ func decodeObserverUpdate(body []byte) (observerUpdate, error) {
 	end := u.firstIndex + uint64(len(u.entries))
 	if u.term > maxTerm || u.commitIndex >= maxIndex || u.snapshotToDownload.index >= maxIndex || u.firstIndex > maxIndex ||
 		len(u.entries) > 0 && (u.firstIndex < firstEntryIndex || end > u.commitIndex+1) {
-		return observerUpdate{}, fmt.Errorf("%w: news of entries %d to %d, committed up to %d", errMalformed, u.firstIndex, end, u.commitIndex)
+		return observerUpdate{}, fmt.Errorf("%w: update with entries %d to %d, committed up to %d", errMalformed, u.firstIndex, end, u.commitIndex)
 	}
 	return u, nil
 }

@@ -12,7 +12,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
-	"math"
 
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
@@ -23,9 +22,6 @@ import (
 const MaxPatchBytes = partition.LargestBatch + 8<<20
 
 const maxTextBytes = 4 << 10
-
-// fieldLastHash is the optional field of a request that has History.LastHash.
-const fieldLastHash = 1
 
 // A Request asks for the damaged ranges of a replica, or carries the patch for one of them.
 type Request struct {
@@ -113,58 +109,30 @@ func (m *Response) CheckCoverage(start, end log.Offset) error {
 	return nil
 }
 
-// Encode appends m to w.
-func (m *Request) Encode(w *wire.Writer) {
-	m.ID.Encode(w)
-	writeRange(w, m.Damage)
-	w.Int32(int32(m.History.CheckedIn))
-	w.Int64(int64(m.History.LastOffset))
-	w.Int32(int32(m.History.LastEpoch))
-	if m.History.LastHash != 0 {
-		w.Field(fieldLastHash, func(w *wire.Writer) { w.Int64(int64(m.History.LastHash)) })
+// Layout implements [wire.Message].
+func (m *Request) Layout(c *wire.Codec) {
+	m.ID.Layout(c)
+	layOutRange(&m.Damage, c)
+	c.Int32(&m.History.CheckedIn)
+	c.Int64(&m.History.LastOffset)
+	c.Int32(&m.History.LastEpoch)
+	c.OptionalInt64(1, &m.History.LastHash)
+}
+
+// Layout implements [wire.Message].
+func (m *Response) Layout(c *wire.Codec) {
+	c.Int16(&m.Code)
+	c.Text(&m.Text, maxTextBytes)
+	c.Int64(&m.Start)
+	c.Int64(&m.CompactedBelow)
+	for d := range c.List(&m.Damage, wire.NoLimit, rangeSize) {
+		layOutRange(d, c)
 	}
-}
-
-// DecodeRequest is the inverse of [Request.Encode].
-func DecodeRequest(head []byte) (Request, error) {
-	r := wire.NewReader(head)
-	m := Request{ID: partition.DecodeID(r), Damage: readRange(r)}
-	m.History = History{CheckedIn: log.Epoch(r.Int32()), LastOffset: log.Offset(r.Int64()), LastEpoch: log.Epoch(r.Int32())}
-	err := r.Rest(func(tag int, field *wire.Reader) {
-		if tag == fieldLastHash {
-			m.History.LastHash = uint64(field.Int64())
-		}
-	})
-	return m, err
-}
-
-// Encode appends m to w.
-func (m *Response) Encode(w *wire.Writer) {
-	w.Int16(int16(m.Code))
-	w.String(m.Text[:min(len(m.Text), maxTextBytes)])
-	w.Int64(int64(m.Start))
-	w.Int64(int64(m.CompactedBelow))
-	w.Count(len(m.Damage))
-	for _, d := range m.Damage {
-		writeRange(w, d)
-	}
-}
-
-// DecodeResponse is the inverse of [Response.Encode].
-func DecodeResponse(head []byte) (Response, error) {
-	r := wire.NewReader(head)
-	m := Response{Code: partition.Code(r.Int16()), Text: r.String(maxTextBytes), Start: log.Offset(r.Int64()), CompactedBelow: log.Offset(r.Int64())}
-	m.Damage = wire.List(r, math.MaxInt32, rangeSize, func() log.DamagedRange { return readRange(r) })
-	return m, r.Rest(nil)
 }
 
 const rangeSize = 16
 
-func writeRange(w *wire.Writer, d log.DamagedRange) {
-	w.Int64(int64(d.First))
-	w.Int64(int64(d.Next))
-}
-
-func readRange(r *wire.Reader) log.DamagedRange {
-	return log.DamagedRange{First: log.Offset(r.Int64()), Next: log.Offset(r.Int64())}
+func layOutRange(d *log.DamagedRange, c *wire.Codec) {
+	c.Int64(&d.First)
+	c.Int64(&d.Next)
 }

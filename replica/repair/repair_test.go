@@ -42,22 +42,22 @@ func TestMessagesKeepTheirEncoding(t *testing.T) {
 	const encodedRange = "0000000000000003" + "0000000000000004"
 
 	req, w := Request{partition.ID{Topic: partition.UUID{1}, Partition: 2}, d, History{5, 6, 7, 0}}, wire.NewWriter(nil)
-	req.Encode(w)
+	req.Layout(w.Codec())
 	require.Equal(t, "01000000000000000000000000000000"+"00000002"+encodedRange+"00000005"+"0000000000000006"+"00000007", hex.EncodeToString(w.Bytes()))
-	gotReq, err := DecodeRequest(w.Bytes())
+	gotReq, err := wire.Decode[Request](w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, req, gotReq)
 
 	req.History.LastHash, w = 1<<63+1, wire.NewWriter(nil)
-	req.Encode(w)
-	gotReq, err = DecodeRequest(w.Bytes())
+	req.Layout(w.Codec())
+	gotReq, err = wire.Decode[Request](w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, req, gotReq)
 
 	resp, w := Response{1, "a", []log.DamagedRange{d}, 5, 6}, wire.NewWriter(nil)
-	resp.Encode(w)
+	resp.Layout(w.Codec())
 	require.Equal(t, "0001"+"0161"+"0000000000000005"+"0000000000000006"+"01"+encodedRange, hex.EncodeToString(w.Bytes()))
-	gotResp, err := DecodeResponse(w.Bytes())
+	gotResp, err := wire.Decode[Response](w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, resp, gotResp)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
@@ -257,7 +258,7 @@ func TestPointIsPartialIfCommitsOverlapEachCut(t *testing.T) {
 				}
 				return nil
 			}}, func(req transport.Frame) {
-				if r, _ := partition.DecodeInfoRequest(req.Head); req.Kind == protocol.PartitionInfo.Kind && !r.Size && busy.Load() {
+				if r, _ := wire.Decode[partition.InfoRequest](req.Head); req.Kind == protocol.PartitionInfo.Kind && !r.Size && busy.Load() {
 					f.begin("overlapping", "a")(true)
 				}
 			})
@@ -278,7 +279,7 @@ func TestClusterWithoutTransactionsGetsNoHold(t *testing.T) {
 	run(t, func(f *fixture) {
 		var holds atomic.Int32
 		writer := f.dialWriter(samsa.Config{}, func(req transport.Frame) {
-			if r, _ := txn.DecodeHoldRequest(req.Head); req.Kind == protocol.HoldCommits.Kind && r.Hold {
+			if r, _ := wire.Decode[txn.HoldRequest](req.Head); req.Kind == protocol.HoldCommits.Kind && r.Hold {
 				holds.Add(1)
 			}
 		})

@@ -28,9 +28,9 @@ func TestProgressKeepsItsFileFormat(t *testing.T) {
 func FuzzFinalizeRequest(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 7})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if m, err := DecodeFinalizeRequest(b); err == nil {
+		if m, err := wire.Decode[FinalizeRequest](b); err == nil {
 			var w wire.Writer
-			m.Encode(&w)
+			m.Layout(w.Codec())
 			require.Equal(t, b[:8], w.Bytes())
 		}
 	})

@@ -6,10 +6,16 @@ import (
 )
 
 // A Writer encodes a message by appending fields to a buffer. The zero value is ready to use.
-type Writer struct{ buf []byte }
+type Writer Codec
 
 // NewWriter returns a Writer that appends to b, which may be nil.
 func NewWriter(b []byte) *Writer { return &Writer{buf: b} }
+
+// Codec returns w as a Codec, which appends to the same buffer.
+func (w *Writer) Codec() *Codec { return (*Codec)(w) }
+
+// Write appends a value that has a layout.
+func (w *Writer) Write[T any](v T, layout func(*T, *Codec)) { layout(&v, w.Codec()) }
 
 // Bytes returns the encoded message. The slice is valid until the next write.
 func (w *Writer) Bytes() []byte { return w.buf }
@@ -60,17 +66,3 @@ func (w *Writer) String(s string) {
 
 // ID appends a 16-byte identifier, with no length prefix.
 func (w *Writer) ID(id [16]byte) { w.buf = append(w.buf, id[:]...) }
-
-// Field appends an optional field, similar to a Kafka tagged field: its number, its length, and the
-// content produced by write. If write produces nothing, the field is omitted.
-//
-// Optional fields must follow all other content of the message, in increasing order of their
-// numbers, which start at 1. A number must never be reused with a different meaning.
-func (w *Writer) Field(number int, write func(*Writer)) {
-	var content Writer
-	if write(&content); len(content.buf) > 0 {
-		w.Count(number)
-		w.Count(len(content.buf))
-		w.buf = append(w.buf, content.buf...)
-	}
-}

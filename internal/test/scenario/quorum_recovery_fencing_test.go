@@ -142,10 +142,10 @@ func TestRecoveredClusterRejectsRegistrationFromPredecessor(t *testing.T) {
 		register := func(cluster partition.UUID) partition.Code {
 			var w wire.Writer
 			req := control.RegisterRequest{Release: upgrade.Release, Broker: partition.Broker{ID: 2, Directory: partition.UUID{1}, Incarnation: partition.UUID{1}}, Cluster: cluster}
-			req.Encode(&w)
+			req.Layout(w.Codec())
 			got, err := link.Call(c.ctx, "1", transport.Frame{Kind: transport.Kind(node.KindRegister), Head: w.Bytes()})
 			require.NoError(t, err)
-			resp, err := control.DecodeRegisterResponse(got.Head)
+			resp, err := wire.Decode[control.RegisterResponse](got.Head)
 			require.NoError(t, err)
 			return resp.Code
 		}

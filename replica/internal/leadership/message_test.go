@@ -1,7 +1,6 @@
 package leadership
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,19 +15,12 @@ import (
 var (
 	poll     = Poll{Broker: 2, Epoch: 3, Partitions: []partition.ID{{Topic: partition.UUID{4}, Partition: 5}, {}}}
 	response = Response{Broker: 2, Epoch: 3, Vote: Vote{IsVoter: true, Term: 6, LastEntry: 7}, LeaderEpochs: []log.Epoch{8, log.NoEpoch}}
-	messages = []wiretest.Message{wiretest.Of("Poll", poll, decodePollOrFail), wiretest.Of("Response", response, DecodeResponse)}
+	messages = []wiretest.Message{wiretest.Of("Poll", poll), wiretest.Of("Response", response)}
 )
 
-func decodePollOrFail(head []byte) (Poll, error) {
-	if m, isPoll := DecodePoll(head); isPoll {
-		return m, nil
-	}
-	return Poll{}, errors.New("not a poll")
-}
-
-func encode(m interface{ Encode(*wire.Writer) }) []byte {
+func encode(m interface{ Layout(c *wire.Codec) }) []byte {
 	var w wire.Writer
-	m.Encode(&w)
+	m.Layout(w.Codec())
 	return w.Bytes()
 }
 
@@ -46,15 +38,15 @@ func TestMessagesStayCompatible(t *testing.T) {
 
 func TestRequestForLogEndsIsNoPoll(t *testing.T) {
 	for _, ids := range [][]partition.ID{nil, poll.Partitions} {
-		_, isPoll := DecodePoll(encode(&control.LogEndsRequest{Broker: 2, Epoch: 3, IDs: ids}))
-		require.False(t, isPoll)
+		_, err := wire.Decode[Poll](encode(&control.LogEndsRequest{Broker: 2, Epoch: 3, IDs: ids}))
+		require.ErrorIs(t, err, wire.ErrMalformed)
 	}
 }
 
 func TestResponseWithoutReportsConfirmsNothing(t *testing.T) {
-	req, err := control.DecodeLogEndsRequest(encode(&poll))
+	req, err := wire.Decode[control.LogEndsRequest](encode(&poll))
 	require.NoError(t, err)
-	resp, err := DecodeResponse(encode(new(req.Answer(2, 3, nil))))
+	resp, err := wire.Decode[Response](encode(new(req.Answer(2, 3, nil))))
 	require.NoError(t, err)
 	_, err = resp.Reports(poll)
 	require.ErrorContains(t, err, "0 leader epochs for 2 partitions")
@@ -75,13 +67,13 @@ func FuzzMessages(f *testing.F) {
 		f.Add(m.Bytes)
 	}
 	f.Fuzz(func(t *testing.T, head []byte) {
-		if m, isPoll := DecodePoll(head); isPoll {
-			again, _ := DecodePoll(encode(&m))
+		if m, err := wire.Decode[Poll](head); err == nil {
+			again, _ := wire.Decode[Poll](encode(&m))
 			require.Equal(t, m, again)
 		}
-		if m, err := DecodeResponse(head); err == nil {
+		if m, err := wire.Decode[Response](head); err == nil {
 			_, _ = m.Reports(poll)
-			again, err := DecodeResponse(encode(&m))
+			again, err := wire.Decode[Response](encode(&m))
 			require.NoError(t, err)
 			require.Equal(t, m, again)
 		}

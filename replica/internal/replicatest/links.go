@@ -115,7 +115,7 @@ func (l *linkMonitor) sendProbe(probe connectivity.Probe) {
 	p := l.p
 	req := replica.FetchRequest{From: p.id, BrokerEpoch: p.membership.Epoch()}
 	encoded := wire.NewWriter(nil)
-	req.Encode(encoded)
+	req.Layout(encoded.Codec())
 	probe.Pad(encoded)
 	p.w.checker.linkCounts.probes++
 	call := p.w.newCall(p.broker, p.destinationOf(probe.To), "serve", func(v any, err error) {

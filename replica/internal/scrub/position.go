@@ -26,7 +26,7 @@ type Position struct {
 // Encode returns the payload of the file.
 func (p Position) Encode() []byte {
 	w := wire.NewWriter(nil)
-	p.Partition.Encode(w)
+	p.Partition.Layout(w.Codec())
 	w.Int64(int64(p.Offset))
 	return w.Bytes()
 }
@@ -34,7 +34,7 @@ func (p Position) Encode() []byte {
 // DecodePosition is the inverse of Encode. It returns the zero Position for any other input.
 func DecodePosition(payload []byte) Position {
 	r := wire.NewReader(payload)
-	p := Position{Partition: partition.DecodeID(r), Offset: log.Offset(r.Int64())}
+	p := Position{Partition: r.Read((*partition.ID).Layout), Offset: log.Offset(r.Int64())}
 	if r.Done() != nil {
 		return Position{}
 	}

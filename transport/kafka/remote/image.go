@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"net"
@@ -113,10 +114,7 @@ func configsAreKnown(c partition.TopicConfig) bool { return c.MaxBatchBytes != 0
 
 // equalMetadataImages reports whether two images have the same encoding, including their offsets.
 func equalMetadataImages(a, b *partition.Image) bool {
-	var x, y wire.Writer
-	a.Encode(&x)
-	b.Encode(&y)
-	return string(x.Bytes()) == string(y.Bytes())
+	return bytes.Equal(wire.Encode(a), wire.Encode(b))
 }
 
 // stringOrEmpty returns *s, or "" if s is nil.

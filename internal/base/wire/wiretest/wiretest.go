@@ -22,14 +22,9 @@ type Message struct {
 	Decode func([]byte) (any, error)
 }
 
-// Of builds a Message from a sample whose type has an Encode method.
-func Of[T any, P interface {
-	*T
-	Encode(w *wire.Writer)
-}](name string, sample T, decode func([]byte) (T, error)) Message {
-	var w wire.Writer
-	P(&sample).Encode(&w)
-	return Message{name, w.Bytes(), func(b []byte) (any, error) { return decode(b) }}
+// Of builds a Message from a sample.
+func Of[M any, P wire.MessageOf[M]](name string, sample M) Message {
+	return Message{name, wire.Encode(P(&sample)), func(b []byte) (any, error) { return wire.Decode[M, P](b) }}
 }
 
 // StayCompatible checks messages against a golden file of the encodings sent by earlier releases.
@@ -60,14 +55,14 @@ func StayCompatible(t *testing.T, file string, messages ...Message) {
 			t.Errorf("%s has changed:\nwas %x\nis  %x", m.Name, old, m.Bytes)
 			continue
 		}
-		require.NoError(t, wire.NewReader(m.Bytes[len(old):]).Rest(nil), "%s has grown by more than fields", m.Name)
+		require.NoError(t, wire.NewReader(m.Bytes[len(old):]).Finish(), "%s has grown by more than fields", m.Name)
 		_, err := m.Decode(old)
 		require.NoError(t, err, "%s, as an earlier release sends it", m.Name)
 
 		now, err := m.Decode(m.Bytes)
 		require.NoError(t, err, m.Name)
 		w := wire.NewWriter(bytes.Clone(m.Bytes))
-		w.Field(60_000, func(w *wire.Writer) { w.String("of a later release") })
+		w.Codec().FieldIf(60_000, true, func() { w.String("of a later release") })
 		later, err := m.Decode(w.Bytes())
 		require.NoError(t, err, "%s, as a later release sends it", m.Name)
 		require.Equal(t, now, later, m.Name)

@@ -22,7 +22,7 @@ func ACLsOf(policy *acl.Policy) ACLs {
 		return ACLs{}
 	}
 	var w wire.Writer
-	policy.Encode(&w)
+	w.Write(policy, acl.LayOutPolicy)
 	return ACLs{encoded: string(w.Bytes()), Enforced: policy.Enforced()}
 }
 
@@ -30,7 +30,7 @@ func ACLsOf(policy *acl.Policy) ACLs {
 func (a ACLs) Policy() *acl.Policy {
 	var policy *acl.Policy
 	if a.encoded != "" {
-		policy = acl.DecodePolicy(wire.NewReader([]byte(a.encoded)))
+		policy = wire.NewReader([]byte(a.encoded)).Read(acl.LayOutPolicy)
 	}
 	return policy.Apply(acl.Change{Enforce: &a.Enforced})
 }
@@ -49,7 +49,7 @@ func (d *decoder) readACLs(previous ACLs) ACLs {
 	a, checksum := ACLs{encoded: previous.encoded, Enforced: d.Bool()}, uint64(d.Int64())
 	if changed := d.Blob(maxBodySize); len(changed) > 0 {
 		r := wire.NewReader(changed)
-		d.require(acl.DecodePolicy(r).Enforced() == a.Enforced && r.Done() == nil, "list of ACLs")
+		d.require(r.Read(acl.LayOutPolicy).Enforced() == a.Enforced && r.Done() == nil, "list of ACLs")
 		a.encoded = string(changed)
 	}
 	a.Outdated = xxhash.Sum64String(a.encoded) != checksum

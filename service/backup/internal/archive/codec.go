@@ -196,7 +196,7 @@ func (t Topic) encode(w *wire.Writer, old []Partition) (dropped bool) {
 	if req.Config.Defaults.KeyHash == partition.XXHash64 { // an archive omits it
 		req.Config.KeyHash = 0
 	}
-	req.Encode(&config)
+	req.Layout(config.Codec())
 	w.Blob(config.Bytes())
 	w.Bool(t.FormerlyCompacted)
 	old = resized(old, len(t.Partitions))
@@ -238,7 +238,7 @@ func (e Extent) encode(w *wire.Writer) {
 
 func (c Commit) encode(w *wire.Writer) {
 	w.String(c.Group)
-	c.ID.Encode(w)
+	c.ID.Layout(w.Codec())
 	w.Int64(int64(c.Offset))
 	w.Int32(int32(c.Epoch))
 	w.String(c.Metadata)
@@ -316,12 +316,12 @@ func (d *decoder) readPoint(h Header, previous *Point) *Point {
 
 func (d *decoder) readCommit() Commit {
 	return Commit{
-		Group: d.String(math.MaxInt32), ID: partition.DecodeID(d.Reader), Offset: d.readOffset(), Epoch: log.Epoch(d.Int32()), Metadata: d.String(math.MaxInt32),
+		Group: d.String(math.MaxInt32), ID: d.Read((*partition.ID).Layout), Offset: d.readOffset(), Epoch: log.Epoch(d.Int32()), Metadata: d.String(math.MaxInt32),
 	}
 }
 
 func (d *decoder) readTopic(id partition.UUID, old []Partition) *Topic {
-	req, err := partition.DecodeCreateTopicRequest(d.Blob(math.MaxInt32))
+	req, err := wire.Decode[partition.CreateTopicRequest](d.Blob(math.MaxInt32))
 	if req.Config.KeyHash == 0 {
 		req.Config.KeyHash = partition.XXHash64
 		req.Config.Defaults.KeyHash = partition.XXHash64

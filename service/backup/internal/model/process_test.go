@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
@@ -102,7 +103,7 @@ func (n interceptedNode) Call(ctx context.Context, to transport.Addr, req transp
 	case req.Kind == protocol.Metadata.Kind:
 		_ = n.p.intercept(call{op: opMetadata}) // a hook can only delay it
 	case c.op == opFetch && n.p.w.oldLeader:
-		r, err := partition.DecodeReadResponse(resp.Head)
+		r, err := wire.Decode[partition.ReadResponse](resp.Head)
 		for i := range r.Partitions {
 			r.Partitions[i].Removed, r.Partitions[i].RemovedKnown = 0, false
 		}
@@ -120,11 +121,11 @@ func (n interceptedNode) describe(req transport.Frame) call {
 	case protocol.ListGroups.Kind:
 		return call{op: opCommits}
 	case protocol.PartitionInfo.Kind:
-		if r, err := partition.DecodeInfoRequest(req.Head); err == nil && !r.Size { // upkeep asks for the size
+		if r, err := wire.Decode[partition.InfoRequest](req.Head); err == nil && !r.Size { // upkeep asks for the size
 			return call{opEnd, topicOf(r.ID)}
 		}
 	case protocol.Read.Kind:
-		if r, err := partition.DecodeReadRequest(req.Head); err == nil {
+		if r, err := wire.Decode[partition.ReadRequest](req.Head); err == nil {
 			return call{opFetch, topicOf(r.Partitions[0].ID)}
 		}
 	}

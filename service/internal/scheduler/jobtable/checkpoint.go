@@ -4,8 +4,6 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
-	"math"
-	"slices"
 	"strings"
 
 	"github.com/samsalog/samsa/internal/base/wire"
@@ -20,10 +18,6 @@ const (
 
 	checkpointTag = 'C'
 	summaryPrefix = "jobs1:"
-
-	targetField   = 1
-	statusesField = 2
-	tokensField   = 3
 	maxNameBytes  = 249
 )
 
@@ -106,47 +100,7 @@ type Checkpoint struct {
 func (c Checkpoint) Encode() []byte {
 	w := wire.NewWriter(nil)
 	w.Uint8(checkpointTag)
-	c.Summary.write(w)
-	w.ID(c.Commands.Topic)
-	w.Int64(int64(c.Commands.Next))
-	w.Int32(int32(c.Commands.Epoch))
-	w.Int64(c.Commands.Last)
-	w.Int64(int64(c.RoundStart))
-	var deltas []byte
-	var previous log.Offset
-	for _, offset := range c.Upcoming {
-		deltas, previous = binary.AppendUvarint(deltas, uint64(offset-previous)), offset
-	}
-	w.Blob(deltas)
-	w.Count(len(c.Results))
-	for _, r := range c.Results {
-		w.Int64(r.Token)
-		w.Uint8(uint8(r.Outcome))
-		w.String(r.Error)
-	}
-	if t := c.Target; t != (Target{}) {
-		w.Field(targetField, func(w *wire.Writer) {
-			w.String(t.Name)
-			w.ID(t.ID)
-			w.Int64(int64(t.Since))
-		})
-	}
-	if c.Previous != 0 || len(c.Statuses) > 0 {
-		w.Field(statusesField, func(w *wire.Writer) {
-			w.Int64(int64(c.Previous))
-			w.Count(len(c.Statuses))
-			for _, s := range c.Statuses {
-				s.write(w)
-			}
-		})
-	}
-	if slices.ContainsFunc(c.Statuses, func(s KeyStatus) bool { return s.Token != 0 }) {
-		w.Field(tokensField, func(w *wire.Writer) {
-			for _, s := range c.Statuses {
-				w.Int64(int64(s.Token))
-			}
-		})
-	}
+	w.Write(c, layOutCheckpoint)
 	return w.Bytes()
 }
 
@@ -156,43 +110,63 @@ func DecodeCheckpoint(b []byte) (Checkpoint, error) {
 	if r.Uint8() != checkpointTag {
 		return Checkpoint{}, errors.New("the checkpoint has an unknown format")
 	}
-	c := Checkpoint{
-		Summary:    readSummary(r),
-		Commands:   Cursor{Topic: r.ID(), Next: log.Offset(r.Int64()), Epoch: log.Epoch(r.Int32()), Last: r.Int64()},
-		RoundStart: log.Offset(r.Int64()),
+	c := r.Read(layOutCheckpoint)
+	return c, r.Finish()
+}
+
+func layOutCheckpoint(m *Checkpoint, c *wire.Codec) {
+	layOutSummary(&m.Summary, c)
+	c.ID(&m.Commands.Topic)
+	c.Int64(&m.Commands.Next)
+	c.Int32(&m.Commands.Epoch)
+	c.Int64(&m.Commands.Last)
+	c.Int64(&m.RoundStart)
+	layOutUpcoming(&m.Upcoming, c)
+	for r := range c.List(&m.Results, wire.NoLimit, 10) {
+		c.Int64(&r.Token)
+		c.Uint8(&r.Outcome)
+		c.String(&r.Error, maxErrorBytes)
 	}
-	var offset log.Offset
-	for deltas := r.Blob(MaxUpcoming * binary.MaxVarintLen64); len(deltas) > 0; {
-		delta, n := binary.Uvarint(deltas)
-		if n <= 0 {
-			return c, errors.New("the checkpoint has a malformed offset")
-		}
-		offset += log.Offset(delta)
-		c.Upcoming, deltas = append(c.Upcoming, offset), deltas[n:]
-	}
-	for range r.Count(math.MaxInt32, 10) {
-		c.Results = append(c.Results, Result{Token: r.Int64(), Outcome: Outcome(r.Uint8()), Error: r.String(maxErrorBytes)})
-	}
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case targetField:
-			c.Target = Target{Name: r.String(maxNameBytes), ID: r.ID(), Since: log.Offset(r.Int64())}
-		case statusesField:
-			c.Previous = log.Offset(r.Int64())
-			c.Statuses = wire.List(r, math.MaxInt32, len(Key{})+1, func() KeyStatus { return readKeyStatus(r) })
-		case tokensField:
-			for i := range c.Statuses {
-				c.Statuses[i].Token = uint64(r.Int64())
-			}
+	c.Field(1, func() {
+		c.String(&m.Target.Name, maxNameBytes)
+		c.ID(&m.Target.ID)
+		c.Int64(&m.Target.Since)
+	})
+	c.Field(2, func() {
+		c.Int64(&m.Previous)
+		for s := range c.List(&m.Statuses, wire.NoLimit, len(Key{})+1) {
+			c.ID(&s.Key)
+			c.Uint8(&s.Status)
 		}
 	})
-	return c, err
+	for s := range c.Column(3, m.Statuses, func(s *KeyStatus) bool { return s.Token != 0 }) {
+		c.Int64(&s.Token)
+	}
+}
+
+// layOutUpcoming codes ascending offsets as a blob with their differences.
+func layOutUpcoming(offsets *[]log.Offset, c *wire.Codec) {
+	var deltas []byte
+	var previous log.Offset
+	for _, offset := range *offsets {
+		deltas, previous = binary.AppendUvarint(deltas, uint64(offset-previous)), offset
+	}
+	c.Blob(&deltas, MaxUpcoming*binary.MaxVarintLen64)
+	for c.Decoding() && len(deltas) > 0 {
+		delta, n := binary.Uvarint(deltas)
+		if n <= 0 {
+			c.Fail(errors.New("the checkpoint has a malformed offset"))
+			return
+		}
+		previous += log.Offset(delta)
+		*offsets, deltas = append(*offsets, previous), deltas[n:]
+	}
 }
 
 // Metadata returns s as text, because Kafka requires that of commit metadata.
 func (s Summary) Metadata() string {
 	w := wire.NewWriter(nil)
-	s.write(w)
+	w.Write(s, layOutSummary)
 	return summaryPrefix + base64.RawStdEncoding.EncodeToString(w.Bytes())
 }
 
@@ -201,21 +175,19 @@ func ParseMetadata(metadata string) (Summary, bool) {
 	text, ok := strings.CutPrefix(metadata, summaryPrefix)
 	b, err := base64.RawStdEncoding.DecodeString(text)
 	r := wire.NewReader(b)
-	if s := readSummary(r); ok && err == nil && r.Rest(nil) == nil {
+	if s := r.Read(layOutSummary); ok && err == nil && r.Finish() == nil {
 		return s, true
 	}
 	return Summary{}, false
 }
 
-func (s Summary) write(w *wire.Writer) {
-	for _, n := range []int64{s.Time, s.IDs, s.Pending, s.Failed, s.FirstDue} {
-		w.Int64(n)
-	}
-	w.String(s.Paused)
-}
-
-func readSummary(r *wire.Reader) Summary {
-	return Summary{Time: r.Int64(), IDs: r.Int64(), Pending: r.Int64(), Failed: r.Int64(), FirstDue: r.Int64(), Paused: r.String(maxErrorBytes)}
+func layOutSummary(s *Summary, c *wire.Codec) {
+	c.Int64(&s.Time)
+	c.Int64(&s.IDs)
+	c.Int64(&s.Pending)
+	c.Int64(&s.Failed)
+	c.Int64(&s.FirstDue)
+	c.String(&s.Paused, maxErrorBytes)
 }
 
 func truncateError(text string) string {

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -61,27 +60,6 @@ type KeyStatus struct {
 
 // An End ends the job whose claim has the token. With StatusUnknown, the ID is forgotten at once.
 type End KeyStatus
-
-// write leaves out the token, which a checkpoint has in another field.
-func (s KeyStatus) write(w *wire.Writer) {
-	w.ID(s.Key)
-	w.Uint8(uint8(s.Status))
-}
-
-func readKeyStatus(r *wire.Reader) KeyStatus {
-	return KeyStatus{Key: r.ID(), Status: Status(r.Uint8())}
-}
-
-func (e End) write(w *wire.Writer) {
-	KeyStatus(e).write(w)
-	w.Int64(int64(e.Token))
-}
-
-func readEnd(r *wire.Reader) End {
-	end := End(readKeyStatus(r))
-	end.Token = uint64(r.Int64())
-	return end
-}
 
 // token returns the token of the job's claim in any state, or 0.
 func (e Entry) token() uint64 {

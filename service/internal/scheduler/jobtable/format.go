@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
@@ -20,23 +19,6 @@ const (
 	MaxGrowthBytes = 1024
 
 	maxErrorBytes = 400
-
-	// The optional fields of a command.
-	probeField     = 1
-	forgetField    = 2
-	discardedField = 3
-	queryField     = 4
-	endField       = 5
-	ifFreeField    = 6
-	followsField   = 7
-	identifyField  = 8
-	postedField    = 9
-
-	// The optional fields of an entry.
-	entryDiscardedField = 1
-	entryClaimField     = 2
-	entryFollowsField   = 3
-	entryCanceledField  = 4
 )
 
 // A Key is the hash of an ID, and the record key of its entry. The hash is cryptographic, because the
@@ -110,69 +92,38 @@ type Command struct {
 // Encode returns the stored form of c.
 func (c Command) Encode() []byte {
 	w := wire.NewWriter(make([]byte, 0, 64+len(c.ID)+c.Payload.size()))
-	w.Uint8(uint8(c.Op))
-	w.Int64(c.Token)
-	w.String(c.ID)
-	w.Int64(c.Due)
-	w.Bool(c.Immediate)
-	w.Int64(c.Window)
-	c.Payload.write(w)
-	if c.Probe != "" {
-		w.Field(probeField, func(w *wire.Writer) { w.String(c.Probe) })
-	}
-	if c.Forget != "" {
-		w.Field(forgetField, func(w *wire.Writer) { w.String(c.Forget) })
-	}
-	if c.Discarded != "" {
-		w.Field(discardedField, func(w *wire.Writer) { w.String(c.Discarded) })
-	}
-	if c.Query != "" {
-		w.Field(queryField, func(w *wire.Writer) { w.String(c.Query) })
-	}
-	if c.End != (End{}) {
-		w.Field(endField, c.End.write)
-	}
-	if c.IfFree {
-		w.Field(ifFreeField, func(w *wire.Writer) { w.Bool(true) })
-	}
-	if c.Follows != 0 {
-		w.Field(followsField, func(w *wire.Writer) { w.Int64(c.Follows) })
-	}
-	if c.Identify {
-		w.Field(identifyField, func(w *wire.Writer) { w.Bool(true) })
-	}
-	if c.PostedAt != 0 {
-		w.Field(postedField, func(w *wire.Writer) { w.Int64(c.PostedAt) })
-	}
+	layOutCommand(&c, w.Codec())
 	return w.Bytes()
+}
+
+func layOutCommand(m *Command, c *wire.Codec) {
+	c.Uint8(&m.Op)
+	c.Int64(&m.Token)
+	c.String(&m.ID, MaxIDBytes)
+	c.Int64(&m.Due)
+	c.Bool(&m.Immediate)
+	c.Int64(&m.Window)
+	layOutPayload(&m.Payload, c)
+	c.OptionalString(1, &m.Probe, MaxIDBytes)
+	c.OptionalString(2, &m.Forget, MaxIDBytes)
+	c.OptionalString(3, &m.Discarded, MaxIDBytes)
+	c.OptionalString(4, &m.Query, MaxIDBytes)
+	c.FieldIf(5, m.End != End{}, func() {
+		c.ID(&m.End.Key)
+		c.Uint8(&m.End.Status)
+		c.Int64(&m.End.Token)
+	})
+	c.Flag(6, &m.IfFree)
+	c.OptionalInt64(7, &m.Follows)
+	c.Flag(8, &m.Identify)
+	c.OptionalInt64(9, &m.PostedAt)
 }
 
 // DecodeCommand parses and validates a command.
 func DecodeCommand(b []byte) (Command, error) {
 	r := wire.NewReader(b)
-	c := Command{Op: Op(r.Uint8()), Token: r.Int64(), ID: r.String(MaxIDBytes), Due: r.Int64(), Immediate: r.Bool(), Window: r.Int64(), Payload: readPayload(r)}
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case probeField:
-			c.Probe = r.String(MaxIDBytes)
-		case forgetField:
-			c.Forget = r.String(MaxIDBytes)
-		case discardedField:
-			c.Discarded = r.String(MaxIDBytes)
-		case queryField:
-			c.Query = r.String(MaxIDBytes)
-		case endField:
-			c.End = readEnd(r)
-		case ifFreeField:
-			c.IfFree = r.Bool()
-		case followsField:
-			c.Follows = r.Int64()
-		case identifyField:
-			c.Identify = r.Bool()
-		case postedField:
-			c.PostedAt = r.Int64()
-		}
-	})
+	c := r.Read(layOutCommand)
+	err := r.Finish()
 	switch {
 	case err != nil:
 		return c, err
@@ -228,53 +179,34 @@ type Entry struct {
 // Encode returns the stored form of e.
 func (e Entry) Encode() []byte {
 	w := wire.NewWriter(make([]byte, 0, 48+len(e.ID)+e.Payload.size()))
-	w.Uint8(uint8(e.State))
-	w.Int64(e.At)
-	w.Int64(e.Sequence)
-	w.Int64(e.Window)
-	w.Int32(e.Failures)
-	w.String(e.ID)
-	w.String(e.Error)
-	e.Payload.write(w)
-	if e.Discarded {
-		w.Field(entryDiscardedField, func(w *wire.Writer) { w.Bool(true) })
-	}
-	if e.Status != StatusUnknown {
-		w.Field(entryClaimField, func(w *wire.Writer) {
-			w.Uint8(uint8(e.Status))
-			w.Int64(int64(e.Claim.Token))
-			w.String(e.Claim.Group)
-		})
-	}
-	if e.Follows != 0 {
-		w.Field(entryFollowsField, func(w *wire.Writer) { w.Int64(e.Follows) })
-	}
-	if e.CanceledToken != 0 {
-		w.Field(entryCanceledField, func(w *wire.Writer) { w.Int64(int64(e.CanceledToken)) })
-	}
+	layOutEntry(&e, w.Codec())
 	return w.Bytes()
+}
+
+func layOutEntry(e *Entry, c *wire.Codec) {
+	c.Uint8(&e.State)
+	c.Int64(&e.At)
+	c.Int64(&e.Sequence)
+	c.Int64(&e.Window)
+	c.Int32(&e.Failures)
+	c.String(&e.ID, MaxIDBytes)
+	c.String(&e.Error, maxErrorBytes)
+	layOutPayload(&e.Payload, c)
+	c.Flag(1, &e.Discarded)
+	c.FieldIf(2, e.Status != StatusUnknown, func() {
+		c.Uint8(&e.Status)
+		c.Int64(&e.Claim.Token)
+		c.String(&e.Claim.Group, maxNameBytes)
+	})
+	c.OptionalInt64(3, &e.Follows)
+	c.OptionalInt64(4, &e.CanceledToken)
 }
 
 // DecodeEntry parses and validates an entry.
 func DecodeEntry(b []byte) (Entry, error) {
 	r := wire.NewReader(b)
-	e := Entry{
-		Head: Head{State: State(r.Uint8()), At: r.Int64(), Sequence: r.Int64(), Window: r.Int64(), Failures: r.Int32()},
-		ID:   r.String(MaxIDBytes), Error: r.String(maxErrorBytes), Payload: readPayload(r),
-	}
-	err := r.Rest(func(field int, r *wire.Reader) {
-		switch field {
-		case entryDiscardedField:
-			e.Discarded = r.Bool()
-		case entryClaimField:
-			e.Status = Status(r.Uint8())
-			e.Claim = Claim{Token: uint64(r.Int64()), Group: r.String(maxNameBytes)}
-		case entryFollowsField:
-			e.Follows = r.Int64()
-		case entryCanceledField:
-			e.CanceledToken = uint64(r.Int64())
-		}
-	})
+	e := r.Read(layOutEntry)
+	err := r.Finish()
 	switch {
 	case err != nil:
 		return e, err
@@ -300,20 +232,11 @@ func (p Payload) size() int {
 	return n
 }
 
-func (p Payload) write(w *wire.Writer) {
-	w.Blob(p.Key)
-	w.Blob(p.Value)
-	w.Count(len(p.Headers))
-	for _, h := range p.Headers {
-		w.String(h.Key)
-		w.Blob(h.Value)
+func layOutPayload(p *Payload, c *wire.Codec) {
+	c.Blob(&p.Key, wire.NoLimit)
+	c.Blob(&p.Value, wire.NoLimit)
+	for h := range c.List(&p.Headers, log.MaxHeaders, 2) {
+		c.String(&h.Key, wire.NoLimit)
+		c.Blob(&h.Value, wire.NoLimit)
 	}
-}
-
-func readPayload(r *wire.Reader) Payload {
-	p := Payload{Key: r.Blob(math.MaxInt32), Value: r.Blob(math.MaxInt32)}
-	for range r.Count(log.MaxHeaders, 2) {
-		p.Headers = append(p.Headers, log.Header{Key: r.String(math.MaxInt32), Value: r.Blob(math.MaxInt32)})
-	}
-	return p
 }

@@ -30,12 +30,12 @@ var (
 
 type message[M any] interface {
 	*M
-	Encode(*wire.Writer)
+	Layout(c *wire.Codec)
 }
 
 func encode[M any, P message[M]](m M) []byte {
 	w := wire.NewWriter(nil)
-	P(&m).Encode(w)
+	P(&m).Layout(w.Codec())
 	return w.Bytes()
 }
 
@@ -49,13 +49,13 @@ func requireEncoding[M any, P message[M]](t *testing.T, m M, decode func([]byte)
 // The bytes are a wire format, and those of the member are stored too.
 func TestEncodingsAreStable(t *testing.T) {
 	const topic = "01000000000000000000000000000000"
-	requireEncoding(t, sampleRequest, DecodeRequest, "0101670000000000000002016d00000003016301680172010101740101"+topic+"0000000401016e01760101"+topic+"000000000000000000000005")
-	requireEncoding(t, sampleResponse, DecodeResponse, "000101720c6561726c696573742c2c2c33000000020100")
-	requireEncoding(t, sampleFetch, DecodeFetchRequest, "0167016d00000000000000010000000000000002000000000000000300000000000000040100000000050000000600000007010000000801"+
+	requireEncoding(t, sampleRequest, wire.Decode[Request], "0101670000000000000002016d00000003016301680172010101740101"+topic+"0000000401016e01760101"+topic+"000000000000000000000005")
+	requireEncoding(t, sampleResponse, wire.Decode[Response], "000101720c6561726c696573742c2c2c33000000020100")
+	requireEncoding(t, sampleFetch, wire.Decode[FetchRequest], "0167016d00000000000000010000000000000002000000000000000300000000000000040100000000050000000600000007010000000801"+
 		topic+"000000000100010000000000000009000000000000000a030104")
-	requireEncoding(t, sampleFetched, DecodeFetchResponse, "0001000000000000000200000003010004000501000000000000000600000000000000070008")
-	requireEncoding(t, Response{LeaseHolders: []string{"m"}}, DecodeResponse, "000000000000000000"+"010301016d")
-	requireEncoding(t, FetchResponse{Released: 2}, DecodeFetchResponse, "000000000000000000000000000000"+"01080000000000000002")
+	requireEncoding(t, sampleFetched, wire.Decode[FetchResponse], "0001000000000000000200000003010004000501000000000000000600000000000000070008")
+	requireEncoding(t, Response{LeaseHolders: []string{"m"}}, wire.Decode[Response], "000000000000000000"+"010301016d")
+	requireEncoding(t, FetchResponse{Released: 2}, wire.Decode[FetchResponse], "000000000000000000000000000000"+"01080000000000000002")
 }
 
 func requireRoundTrip[M any, P message[M]](t *testing.T, b []byte, decode func([]byte) (M, error)) {
@@ -71,11 +71,11 @@ func FuzzMessages(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		requireRoundTrip(t, b, DecodeRequest)
-		requireRoundTrip(t, b, DecodeResponse)
-		requireRoundTrip(t, b, DecodeFetchRequest)
-		requireRoundTrip(t, b, DecodeFetchResponse)
-		if req, err := DecodeFetchRequest(b); err == nil {
+		requireRoundTrip(t, b, wire.Decode[Request])
+		requireRoundTrip(t, b, wire.Decode[Response])
+		requireRoundTrip(t, b, wire.Decode[FetchRequest])
+		requireRoundTrip(t, b, wire.Decode[FetchResponse])
+		if req, err := wire.Decode[FetchRequest](b); err == nil {
 			g := newFixture(t)
 			g.fetch("m", plenty, 0, 20)
 			results, _ := g.Acknowledge(g.now, &req)

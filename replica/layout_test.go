@@ -11,11 +11,11 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-type encodableMessage interface{ Encode(*wire.Writer) }
+type encodableMessage interface{ Layout(c *wire.Codec) }
 
 func encode(m encodableMessage) []byte {
 	w := wire.NewWriter(nil)
-	m.Encode(w)
+	m.Layout(w.Codec())
 	return w.Bytes()
 }
 
@@ -48,16 +48,16 @@ func TestMessagesRoundTrip(t *testing.T) {
 	answer, err := decodeFetchResponse(encode(&sampleFetchResponse))
 	require.NoError(t, err)
 	require.Equal(t, sampleFetchResponse, answer)
-	alter, err := DecodeAlterISR(encode(&sampleAlterISR))
+	alter, err := wire.Decode[AlterISR](encode(&sampleAlterISR))
 	require.NoError(t, err)
 	require.Equal(t, sampleAlterISR, alter)
-	altered, err := DecodeAlterISRAnswer(encode(&sampleAlterISRAnswer))
+	altered, err := wire.Decode[AlterISRAnswer](encode(&sampleAlterISRAnswer))
 	require.NoError(t, err)
 	require.Equal(t, sampleAlterISRAnswer, altered)
-	discard, err := DecodeDiscard(encode(&sampleDiscard))
+	discard, err := wire.Decode[Discard](encode(&sampleDiscard))
 	require.NoError(t, err)
 	require.Equal(t, sampleDiscard, discard)
-	discarded, err := DecodeDiscardAnswer(encode(&sampleDiscardAnswer))
+	discarded, err := wire.Decode[DiscardAnswer](encode(&sampleDiscardAnswer))
 	require.NoError(t, err)
 	require.Equal(t, sampleDiscardAnswer, discarded)
 }
@@ -90,23 +90,23 @@ func FuzzDecode(f *testing.F) {
 			require.NoError(t, err)
 			require.Equal(t, m, again)
 		}
-		if m, err := DecodeAlterISR(b); err == nil {
-			again, err := DecodeAlterISR(encode(&m))
+		if m, err := wire.Decode[AlterISR](b); err == nil {
+			again, err := wire.Decode[AlterISR](encode(&m))
 			require.NoError(t, err)
 			require.Equal(t, m, again)
 		}
-		if m, err := DecodeDiscard(b); err == nil {
-			again, err := DecodeDiscard(encode(&m))
+		if m, err := wire.Decode[Discard](b); err == nil {
+			again, err := wire.Decode[Discard](encode(&m))
 			require.NoError(t, err)
 			require.Equal(t, m, again)
 		}
-		if m, err := DecodeDiscardAnswer(b); err == nil {
-			again, err := DecodeDiscardAnswer(encode(&m))
+		if m, err := wire.Decode[DiscardAnswer](b); err == nil {
+			again, err := wire.Decode[DiscardAnswer](encode(&m))
 			require.NoError(t, err)
 			require.Equal(t, m, again)
 		}
-		if m, err := DecodeAlterISRAnswer(b); err == nil {
-			again, err := DecodeAlterISRAnswer(encode(&m))
+		if m, err := wire.Decode[AlterISRAnswer](b); err == nil {
+			again, err := wire.Decode[AlterISRAnswer](encode(&m))
 			require.NoError(t, err)
 			require.Equal(t, m, again)
 		}
@@ -116,7 +116,7 @@ func FuzzDecode(f *testing.F) {
 func TestFetchResponseCarriesTimesWhenLeaderStoredRecords(t *testing.T) {
 	sent := FetchResponse{Partitions: []FetchAnswer{{}, {FirstRecordStoredAt: 1, LastRecordStoredAt: 2, LeaderTime: 3}}}
 	var w wire.Writer
-	sent.Encode(&w)
+	sent.Layout(w.Codec())
 	got, err := decodeFetchResponse(w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, sent, got)
@@ -124,11 +124,11 @@ func TestFetchResponseCarriesTimesWhenLeaderStoredRecords(t *testing.T) {
 
 func TestMessagesOfOtherReleasesDecode(t *testing.T) {
 	wiretest.StayCompatible(t, "testdata/golden/messages.txt",
-		wiretest.Of("FetchRequest", sampleFetchRequest, decodeFetchRequest),
-		wiretest.Of("FetchResponse", sampleFetchResponse, decodeFetchResponse),
-		wiretest.Of("AlterISR", sampleAlterISR, DecodeAlterISR),
-		wiretest.Of("AlterISRAnswer", sampleAlterISRAnswer, DecodeAlterISRAnswer),
-		wiretest.Of("Discard", sampleDiscard, DecodeDiscard),
-		wiretest.Of("DiscardAnswer", sampleDiscardAnswer, DecodeDiscardAnswer),
+		wiretest.Of("FetchRequest", sampleFetchRequest),
+		wiretest.Of("FetchResponse", sampleFetchResponse),
+		wiretest.Of("AlterISR", sampleAlterISR),
+		wiretest.Of("AlterISRAnswer", sampleAlterISRAnswer),
+		wiretest.Of("Discard", sampleDiscard),
+		wiretest.Of("DiscardAnswer", sampleDiscardAnswer),
 	)
 }

@@ -29,9 +29,9 @@ var (
 	sampleDescription = Description{Translated: true, Header: Header{Stable, 1, "y", "p", "m"}, Members: []*Member{&sampleMember}}
 )
 
-func encode(m interface{ Encode(*wire.Writer) }) []byte {
+func encode(m interface{ Layout(c *wire.Codec) }) []byte {
 	w := wire.NewWriter(nil)
-	m.Encode(w)
+	m.Layout(w.Codec())
 	return w.Bytes()
 }
 
@@ -46,20 +46,20 @@ func TestEncodingsAreStable(t *testing.T) {
 }
 
 func TestMessagesRoundTrip(t *testing.T) {
-	request, err := DecodeRequest(encode(&sampleRequest))
+	request, err := wire.Decode[Request](encode(&sampleRequest))
 	require.NoError(t, err)
 	require.Equal(t, sampleRequest, request)
-	response, err := DecodeResponse(encode(&sampleResponse))
+	response, err := wire.Decode[Response](encode(&sampleResponse))
 	require.NoError(t, err)
 	require.Equal(t, sampleResponse, response)
-	require.Equal(t, &sampleDescription, ReadDescription(wire.NewReader(encode(&sampleDescription))))
+	require.Equal(t, sampleDescription, wire.NewReader(encode(&sampleDescription)).Read((*Description).Layout))
 }
 
 func FuzzDecodeRequest(f *testing.F) {
 	f.Add(encode(&sampleRequest))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if m, err := DecodeRequest(b); err == nil {
-			again, err := DecodeRequest(encode(&m))
+		if m, err := wire.Decode[Request](b); err == nil {
+			again, err := wire.Decode[Request](encode(&m))
 			require.NoError(t, err)
 			require.Equal(t, m, again)
 		}
@@ -69,8 +69,8 @@ func FuzzDecodeRequest(f *testing.F) {
 func FuzzDecodeResponse(f *testing.F) {
 	f.Add(encode(&sampleResponse))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if m, err := DecodeResponse(b); err == nil {
-			again, err := DecodeResponse(encode(&m))
+		if m, err := wire.Decode[Response](b); err == nil {
+			again, err := wire.Decode[Response](encode(&m))
 			require.NoError(t, err)
 			require.Equal(t, m, again)
 		}
