@@ -26,6 +26,19 @@ func (s *Space) Claim(n int, leave int64) error {
 	return nil
 }
 
+// Require queries the file system, and returns a [FullError] unless that many bytes are free. It returns nil if
+// the query fails, because the write that follows handles such a disk.
+func (s *Space) Require(free int64) error {
+	if s.fsys == nil {
+		return nil
+	}
+	actual, err := s.removals.MakeRoom(s.fsys, s.dir, free)
+	if err == nil && actual < free {
+		return &FullError{Dir: s.dir, Room: actual, Reserve: s.reserveBytes}
+	}
+	return nil
+}
+
 // Release ends a claim of n bytes.
 func (s *Space) Release(n int) { s.claimedBytes.Add(-int64(n)) }
 

@@ -37,10 +37,9 @@ type sharedNodeState struct {
 	diskFailed  atomic.Bool  // the controller should fence this broker at once
 	brokerEpoch atomic.Int64 // this incarnation's broker epoch; 0 until it is registered
 
-	syncsAreSlow      func() bool        // see journal.Journal.SlowDisk
-	diskLatency       *latencyTrackingFS // nil for an in-memory file system
-	keptFreeBytes     int64              // see limits.KeptFree
-	handlerSpaceBytes int64              // see limits.HandlerSpace
+	syncsAreSlow  func() bool        // see journal.Journal.SlowDisk
+	diskLatency   *latencyTrackingFS // nil for an in-memory file system
+	keptFreeBytes int64              // see limits.KeptFree
 
 	removals     *removal.Queue // nil if files are removed at once
 	slowRemovals atomic.Value   // the removals' Idle channel for which awaitQuickRemovals last timed out

@@ -8,6 +8,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/datadir"
+	"github.com/samsalog/samsa/replica/internal/diskadmission"
 )
 
 func partitionDirName(topic string, p partition.PartitionID) string {
@@ -49,7 +50,7 @@ func (n *Node) logConfig(t partition.TopicConfig) log.Config {
 	c := log.Config{
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch,
 		Memory: n.tailCache, Flushes: n.flushLimit, Files: n.fileLimit, Space: n.diskSpace,
-		UseReservedDiskSpace: usesReservedSpace(&t),
+		UseReservedDiskSpace: diskadmission.UsesReserve(t.Name),
 	}
 	if n.cfg.InMemory {
 		c.ZerosAhead = -1

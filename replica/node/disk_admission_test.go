@@ -71,7 +71,7 @@ func TestClaimSpaceRefusesEachKindOfBatchAtItsLimit(t *testing.T) {
 	var (
 		tombstone = local.Producer{Batch: builder.Build()}
 		plain     = local.Producer{Batch: newBatch(1, 10)}
-		large     = local.Producer{Batch: newBatch(1, maxSlotBatchBytes)}
+		large     = local.Producer{Batch: newBatch(1, 4<<10)}
 		output    = local.Producer{Batch: transactionalBatch(7, 0, 0)}
 		published = local.Producer{Batch: output.Batch, NewWork: true}
 		query     = local.Producer{Batch: plain.Batch, Purpose: partition.ForJobQuery}

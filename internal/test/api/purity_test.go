@@ -24,7 +24,7 @@ var pathsAllowedToDoIO = []string{
 	"partition/multiproduce", "partition/keyhistory/tracker.go", "partition/limits/meter.go",
 	"partition/acl/host.go", "partition/acl/tree.go", "group/deploy/change.go", // for types of net/netip and log/slog
 	"service/internal/keystate",
-	"replica/internal/bitflip", "replica/internal/diskspace", "replica/internal/keyindex",
+	"replica/internal/bitflip", "replica/internal/diskadmission/gate.go", "replica/internal/diskspace", "replica/internal/keyindex",
 	"service/internal/scheduler", "service/internal/lettercount", "service/internal/logread", "service/internal/pause", "service/internal/rename",
 	"service/internal/process/barrier.go", "service/internal/trim",
 	"service/internal/handover", "service/internal/letterclaim", "service/internal/sharedport",

@@ -20,6 +20,7 @@ type invariantChecker struct {
 	w                       *World
 	counts                  Counts
 	conditionalCounts       conditionalCounts
+	admissionCounts         admissionCounts
 	linkCounts              linkCounts
 	missedMetadataAt        map[partition.BrokerID]time.Duration // each broker's latest report by rule N7
 	survivorElections       int

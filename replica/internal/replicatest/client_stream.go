@@ -93,6 +93,9 @@ func (s *producerStream) sendAttempt(f *inFlightBatch) {
 		req.Transaction, req.Join = x.transactor.name, x.transactor.protocol != kafkaV1
 		req.DeferJoin = x.session.defersJoins
 	}
+	if w.fullDisks { // every attempt for a batch has the same values
+		req.NewWork, req.Purpose = len(batch)%4 == 0, partition.Purpose(len(batch)%3)
+	}
 	send := func(done func(any, error)) {
 		w.sendRequest(nil, to, "produce", needsRunningProcess, 700*time.Millisecond, func(q *brokerProcess, respond func(any)) {
 			q.produce(req, slices.Clone(batch), func(r partition.ProduceResponse) { respond(r) })

@@ -194,6 +194,11 @@
 //	    successor, or by rule N7. That and C32 affect only a broker with a broken link. A link's state counts
 //	    for 3 probe timeouts after its end. Slow disks, slow links and idleness thus move no leader.
 //
+// Full disks, in every run, and with all classes of batches with the test flag -fulldisks (check_admission.go):
+//
+//	I56 A leader that knows that it is short of space admits a batch exactly if that leaves the free
+//	    space which package diskadmission promises for its class.
+//
 // I25 says that a consumer's input counts once in a transaction's output. It needs groups, so tests
 // with whole brokers check it. The simulation in package group uses I26 to I29.
 //

@@ -37,6 +37,7 @@ func (p *brokerProcess) Apply(index log.Offset, data []byte) {
 		return
 	}
 	changes := p.metadata.Apply(index, records)
+	p.hasFullBroker = p.diskGate.MetadataChanged(p.metadata)
 	p.updateAddressBook()
 	p.w.checker.checkMetadataHash(p)
 	out := p.controller.Step(p.w.clock(), control.Applied{Offset: index, Changes: changes})
@@ -71,6 +72,7 @@ func (p *brokerProcess) Restore(index log.Offset, state []byte) error {
 	}
 	p.w.checker.checkRestoredSnapshot(p, index, table)
 	*p.metadata = *table // update in place, because the controller shares the pointer
+	p.hasFullBroker = p.diskGate.MetadataChanged(p.metadata)
 	p.updateAddressBook()
 	p.lastAppliedIndex = index
 	copies := p.dir.IDs()

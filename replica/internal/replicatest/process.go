@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/datadir"
 	"github.com/samsalog/samsa/replica/identity"
+	"github.com/samsalog/samsa/replica/internal/diskadmission"
 	"github.com/samsalog/samsa/replica/internal/member"
 	"github.com/samsalog/samsa/replica/internal/roles"
 	"github.com/samsalog/samsa/replica/quorum"
@@ -32,6 +33,8 @@ type brokerProcess struct {
 	removalFailure         error
 	incarnationID          partition.UUID
 	diskSpace              *log.Space
+	diskGate               diskadmission.Gate
+	hasFullBroker          bool
 	tailCache              *log.Memory
 	membership             *member.Member
 	stopIfShutdownApproved func() // during controlled shutdown, stops the process if that is safe; otherwise nil
@@ -83,6 +86,7 @@ func openBrokerProcess(b *simBroker) (*brokerProcess, error) {
 	reserve := &bufferReserve{Disk: b.disk, removals: p.removals}
 	p.diskSpace = log.NewSpace(reserve, dataDir, reservedDiskBytes)
 	p.diskSpace.SetMargin(handlerSpaceBytes)
+	p.diskGate = diskadmission.Gate{Space: p.diskSpace, KeptFree: reservedDiskBytes, HandlerSpace: handlerSpaceBytes}
 	p.controller = control.New(control.Config{Session: sessionTimeout, Voters: len(w.config.voters), BalanceDelay: w.config.balanceDelay, SurvivorDelay: w.config.survivorDelay}, p.metadata)
 	var err error
 	p.dir, err = datadir.Open(datadir.Config{
@@ -151,7 +155,7 @@ func (p *brokerProcess) logConfig(t partition.TopicConfig) log.Config {
 	return log.Config{
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch, Memory: p.tailCache, IndexInterval: 256,
 		ZerosAhead: preallocBytes, Space: p.diskSpace, Now: p.w.clock,
-		UseReservedDiskSpace: p.w.transactions != nil && t.Name == control.OffsetsTopic,
+		UseReservedDiskSpace: diskadmission.UsesReserve(t.Name),
 	}
 }
 

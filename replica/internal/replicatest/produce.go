@@ -36,6 +36,7 @@ func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, opti
 	responded := false
 	w := new(options)
 	w.Epoch, w.Acks, w.Batch, w.Transaction, w.DeferJoin = req.Epoch, req.Acks, batch, req.Transaction, req.DeferJoin
+	w.NewWork, w.Purpose = req.NewWork, req.Purpose
 	if req.DeferJoin {
 		c.model.noteDeferredBatch(batch)
 	}

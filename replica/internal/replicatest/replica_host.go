@@ -192,19 +192,3 @@ func (h replicaCallbacks) Unread(from log.Offset, readErr error) {
 func (h replicaCallbacks) Damaged(err error) { h.c.markDamaged(err) }
 func (h replicaCallbacks) Offline(err error) { h.c.p.Offline(err) }
 func (h replicaCallbacks) Down() bool        { return h.c.p.dead }
-
-// ClaimSpace refuses new work in the margin that is kept for handlers. As in a broker, transactions and their
-// coordinator may use it, and a buffered append does not query the disk.
-func (h replicaCallbacks) ClaimSpace(p *local.Producer, b log.Batch) (claimed int, _ error) {
-	transactions := h.c.p.w.transactions
-	isCoordinator := transactions != nil && h.c.ID == transactions.coordinatorID
-	if p.Buffered || b.Transactional() || isCoordinator {
-		return 0, nil
-	}
-	if err := h.c.p.diskSpace.Claim(len(b), 0); err != nil {
-		return 0, err
-	}
-	return len(b), nil
-}
-
-func (h replicaCallbacks) ReleaseSpace(claimed int) { h.c.p.diskSpace.Release(claimed) }

@@ -25,6 +25,7 @@ var (
 	blackoutsFlag    = flag.Bool("blackouts", false, "play every seed with blackouts, and none without")
 	addressesFlag    = flag.Bool("addresses", false, "play every seed with misdirected calls and a move or a second cluster, and none without")
 	linksFlag        = flag.Bool("links", false, "play every seed with half-broken links, and none without")
+	fullDisksFlag    = flag.Bool("fulldisks", false, "play every seed with the topics of handlers and nearly full disks, and none without")
 	unmonitoredFlag  = flag.Bool("unmonitored", false, "with -story or -until.broken, let no broker monitor its links, as in the regression seeds")
 	eventsFlag       = flag.Int("events", 5000, "events of a seed before its faults end")
 	timeLimitFlag    = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
@@ -119,8 +120,8 @@ var regressionSeeds = []struct {
 	{961003505, 5000, "a controller began an election just before the rolled-back broker registered again"},
 }
 
-// A simulator runs seeds with or without conditional requests, blackouts, address faults and link
-// faults, which [Options] does not offer.
+// A simulator runs seeds with or without conditional requests, blackouts, address faults, link
+// faults and full disks, which [Options] does not offer.
 type simulator struct {
 	conditional bool
 	counts      conditionalCounts // sum over all runs
@@ -134,13 +135,16 @@ type simulator struct {
 	links      bool
 	linkCounts linkCounts // sum over all runs
 
+	fullDisks       bool
+	admissionCounts admissionCounts // sum over all runs
+
 	unmonitored bool // no seed monitors its links, which keeps the runs of the large seeds that tests name
 }
 
 func simulatorFromFlags() simulator {
 	return simulator{
 		conditional: *conditionalFlag, blackouts: *blackoutsFlag, addresses: *addressesFlag, links: *linksFlag,
-		unmonitored: *unmonitoredFlag,
+		fullDisks: *fullDisksFlag, unmonitored: *unmonitoredFlag,
 	}
 }
 
@@ -149,7 +153,7 @@ func (s *simulator) replayCommand(opt Options) string {
 	command := fmt.Sprintf("SAMSA_FIRST_SEED=%d go test -C replica/internal/replicatest -run SimulatedCluster -story -events=%d", opt.Seed, opt.Events)
 	flags := map[string]bool{
 		"journal": opt.Journal, "transactions": opt.Transactions, "conditional": s.conditional,
-		"blackouts": s.blackouts, "addresses": s.addresses, "links": s.links, "unmonitored": s.unmonitored,
+		"blackouts": s.blackouts, "addresses": s.addresses, "links": s.links, "fulldisks": s.fullDisks, "unmonitored": s.unmonitored,
 	}
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		if flags[name] {
@@ -163,9 +167,9 @@ func TestReplayCommandHasTheFlagsOfItsRun(t *testing.T) {
 	const common = "SAMSA_FIRST_SEED=7 go test -C replica/internal/replicatest -run SimulatedCluster -story -events=50"
 	require.Equal(t, common, new(simulator).replayCommand(Options{Seed: 7, Events: 50}))
 
-	all := simulator{conditional: true, blackouts: true, addresses: true, links: true, unmonitored: true}
+	all := simulator{conditional: true, blackouts: true, addresses: true, links: true, fullDisks: true, unmonitored: true}
 	command := all.replayCommand(Options{Seed: 7, Events: 50, Journal: true, Transactions: true})
-	require.Equal(t, common+" -addresses -blackouts -conditional -journal -links -transactions -unmonitored", command)
+	require.Equal(t, common+" -addresses -blackouts -conditional -fulldisks -journal -links -transactions -unmonitored", command)
 	for name := range strings.FieldsSeq(strings.TrimPrefix(command, common)) {
 		require.NotNil(t, flag.Lookup(name[1:]), name)
 	}
@@ -198,7 +202,11 @@ func (s *simulator) run(t *testing.T, opt Options) Result {
 	if s.links {
 		w.enableLinkFaults()
 	}
+	if s.fullDisks {
+		w.enableFullDisks()
+	}
 	w.run()
+	s.admissionCounts.add(w.checker.admissionCounts)
 	s.linkCounts.add(w.checker.linkCounts)
 	s.identityCounts.add(w.identityCounts)
 	s.survivorElections += w.checker.survivorElections
@@ -209,7 +217,8 @@ func (s *simulator) run(t *testing.T, opt Options) Result {
 // TestSimulatedClusterKeepsInvariantsUnderFaults runs the regression seeds and a range of other
 // seeds, none of which may violate an invariant. Every twentieth seed of the range runs twice and
 // must produce the same trace. Three in four use the journal. One in five also runs with
-// transactions, and one in ten each with conditional requests, blackouts, address faults and link faults.
+// transactions, and one in ten each with conditional requests, blackouts, address faults, link faults and
+// full disks.
 func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	sim := simulatorFromFlags()
 	first, n := sample.SeedRange(t, 1, defaultSeeds)
@@ -227,7 +236,7 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	if !sample.HasSeedCount() { // a plain run plays only the newest ones
 		regressions = regressions[len(regressions)-sample.Of(len(regressions)):]
 	}
-	if *transactionsFlag || *conditionalFlag || *blackoutsFlag || *addressesFlag || *linksFlag {
+	if *transactionsFlag || *conditionalFlag || *blackoutsFlag || *addressesFlag || *linksFlag || *fullDisksFlag {
 		regressions = nil
 	}
 	sim.unmonitored = true
@@ -299,6 +308,7 @@ func runSeedRange(t *testing.T, first, n uint64) {
 	plain, conditional, blackouts := &simulator{}, &simulator{conditional: true}, &simulator{blackouts: true}
 	addresses, withAddresses := &simulator{addresses: true}, 0
 	links, withLinks := &simulator{links: true}, 0
+	fullDisks, withFullDisks := &simulator{fullDisks: true}, 0
 	played, withTransactions, withConditions, withBlackouts, sum := 0, 0, 0, 0, 0
 	play := func(sim *simulator, opt Options) {
 		r := sim.run(t, opt)
@@ -317,12 +327,13 @@ func runSeedRange(t *testing.T, first, n uint64) {
 		withBlackouts += boolToInt(sim.blackouts)
 		withAddresses += boolToInt(sim.addresses)
 		withLinks += boolToInt(sim.links)
+		withFullDisks += boolToInt(sim.fullDisks)
 		sum += r.Events
 		total.add(r.Counts)
 	}
 	for seed := first; seed < first+n && (*timeLimitFlag == 0 || time.Since(started) < *timeLimitFlag); seed++ {
 		opt := Options{Seed: seed, Events: *eventsFlag, Journal: seed%4 != 2}
-		allKinds := !*transactionsFlag && !*conditionalFlag && !*blackoutsFlag && !*addressesFlag && !*linksFlag
+		allKinds := !*transactionsFlag && !*conditionalFlag && !*blackoutsFlag && !*addressesFlag && !*linksFlag && !*fullDisksFlag
 		if allKinds {
 			play(plain, opt)
 		}
@@ -342,6 +353,11 @@ func runSeedRange(t *testing.T, first, n uint64) {
 			opt.Transactions = seed%7 == 0
 			play(links, opt)
 		}
+		if *fullDisksFlag || (allKinds && seed%10 == 9) {
+			opt := opt
+			opt.Transactions = seed%3 == 0
+			play(fullDisks, opt)
+		}
 		if *transactionsFlag || allKinds && seed%5 == 0 {
 			opt.Transactions = true
 			play(plain, opt)
@@ -360,6 +376,11 @@ func runSeedRange(t *testing.T, first, n uint64) {
 	t.Logf("%d runs with link faults: %+v", withLinks, l)
 	if withLinks > 90 && (!l.coversAllRules() || 3*l.livePartitions < withLinks) {
 		t.Error("the runs with link faults exercised too little")
+	}
+	d := fullDisks.admissionCounts
+	t.Logf("%d runs with full disks: %+v", withFullDisks, d)
+	if withFullDisks > 90 && min(d.admitted, d.byShare, d.refused, d.forFollowers) == 0 {
+		t.Error("the runs with full disks exercised too little")
 	}
 	c := conditional.counts
 	t.Logf("%d runs with conditional requests: %+v", withConditions, c)

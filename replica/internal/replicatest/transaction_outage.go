@@ -62,7 +62,8 @@ func (l *transactionWorkload) runMarkerOutage() bool {
 	l.unconfirmedMarkers = ids[0]
 	o.run(ids[0])
 	l.unconfirmedMarkers = partition.ID{}
-	if w.checker.counts.CoordinatorTerms == terms { // a new coordinator measures the delay of the markers anew
+	// A new coordinator measures the delay of the markers anew, and a late deletion of the topic ends the outage.
+	if w.checker.counts.CoordinatorTerms == terms && !w.checker.partitions[ids[0]].deleted {
 		o.check()
 	}
 	l.transactors = append(l.transactors, t)

@@ -106,6 +106,7 @@ type World struct {
 
 	transactions        *transactionWorkload // nil without Options.Transactions
 	conditionalRequests bool                 // see enableConditionalRequests
+	fullDisks           bool                 // see enableFullDisks
 	linkFaults          *linkFaultInjector   // nil without enableLinkFaults
 	minFaultDuration    time.Duration        // the faults do not end before this time
 
