@@ -204,7 +204,7 @@ func (k *cluster) killBrokers(ids ...partition.BrokerID) {
 // createTopic creates a topic and returns its first partition.
 func (k *cluster) createTopic(cfg partition.TopicConfig) partition.ID {
 	topic := uuid(5000 + int(k.metadataOffset))
-	resp := k.sendRequest(CreateTopic{cfg, topic})
+	resp := k.sendRequest(CreateTopic{Config: cfg, Topic: topic})
 	require.Equal(k.t, partition.CreateTopicResponse{Topic: topic, Offset: k.table.Offset()}, resp)
 	return partition.ID{Topic: topic}
 }

@@ -47,8 +47,6 @@ type (
 	//	replica.AlterISR               replica.AlterISRAnswer
 	//	replica.Discard                replica.DiscardAnswer
 	//	CreateTopic                    partition.CreateTopicResponse
-	//	CreateTopicWithKafkaConfigs    partition.CreateTopicResponse
-	//	CreateTopicChoosingKeyHash     partition.CreateTopicResponse
 	//	partition.DeleteTopicRequest   partition.ChangeResponse
 	//
 	// All other admin requests also get a partition.ChangeResponse. The response to a reassignment
@@ -73,18 +71,10 @@ type (
 type CreateTopic struct {
 	Config partition.TopicConfig
 	Topic  partition.UUID // the new topic's ID, which the host generates at random
-}
 
-// CreateTopicWithKafkaConfigs is [CreateTopic] for a topic that also has KafkaConfigs; see
-// [partition.Topic].
-type CreateTopicWithKafkaConfigs struct {
-	CreateTopic
-	KafkaConfigs string
+	KafkaConfigs string // see [partition.Topic]
+	ChooseKeyHash bool // see [partition.CreateTopicRequest]
 }
-
-// CreateTopicChoosingKeyHash is the request of a client that has set
-// [partition.CreateTopicRequest.ChooseKeyHash].
-type CreateTopicChoosingKeyHash struct{ CreateTopicWithKafkaConfigs }
 
 func (Lead) input()            {}
 func (Resign) input()          {}

@@ -11,9 +11,7 @@ import (
 
 // createdKeyHash creates a topic as a current client does, and returns its hash.
 func (k *cluster) createdKeyHash(t *testing.T, cfg partition.TopicConfig) partition.KeyHash {
-	var req CreateTopicChoosingKeyHash
-	req.Config = cfg
-	req.Topic = uuid(1000 + int(k.table.Offset()))
+	req := CreateTopic{Config: cfg, Topic: uuid(1000 + int(k.table.Offset())), ChooseKeyHash: true}
 	require.Equal(t, partition.OK, k.sendRequest(req).(partition.CreateTopicResponse).Code)
 	made, _ := k.table.Topic(cfg.Name)
 	return made.Config.KeyHash
@@ -36,7 +34,7 @@ func TestDefaultKeyHashFollowsOnlyTheTopicsOfTheApplication(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			k := newClusterWithBrokers(t, 3)
 			require.Equal(t, partition.Murmur2, k.createdKeyHash(t, config{Name: "first"}))
-			require.Equal(t, partition.OK, k.sendRequest(CreateTopic{tt.existing, uuid(1)}).(partition.CreateTopicResponse).Code)
+			require.Equal(t, partition.OK, k.sendRequest(CreateTopic{Config: tt.existing, Topic: uuid(1)}).(partition.CreateTopicResponse).Code)
 			require.Equal(t, tt.want, k.createdKeyHash(t, config{Name: "second"}))
 			k.controller.totals = nil // as in a new controller
 			require.Equal(t, tt.want, k.createdKeyHash(t, config{Name: "third"}))

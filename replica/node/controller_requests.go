@@ -76,11 +76,7 @@ func serveControllerRequest[Q any, PQ wire.MessageOf[Q], A any, PA wire.MessageO
 // HandleCreateTopic creates a topic with the given ID. It returns NotController if this broker does
 // not run the controller.
 func (d *controllerRunner) HandleCreateTopic(ctx context.Context, req partition.CreateTopicRequest, id partition.UUID) partition.CreateTopicResponse {
-	create := control.CreateTopicWithKafkaConfigs{CreateTopic: control.CreateTopic{Config: req.Config, Topic: id}, KafkaConfigs: req.KafkaConfigs}
-	var input any = create
-	if req.ChooseKeyHash {
-		input = control.CreateTopicChoosingKeyHash{CreateTopicWithKafkaConfigs: create}
-	}
+	input := control.CreateTopic{Config: req.Config, Topic: id, KafkaConfigs: req.KafkaConfigs, ChooseKeyHash: req.ChooseKeyHash}
 	resp := callLocalController(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, input)
 	resp.Existed = resp.Code == partition.OK && resp.Topic != id && req.Config.Name != control.OffsetsTopic // which has no creator
 	if resp.Code == partition.NotController {

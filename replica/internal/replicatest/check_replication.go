@@ -163,6 +163,10 @@ func (o *invariantChecker) checkCommittedBatch(p *partitionModel, m *replicaMode
 			o.w.reportViolation("I17", "the batch at %d of %s is also committed at %d", at, p.name, k.firstOffset)
 		}
 	}
+	// No Join stops a late batch of an earlier identity if that was deferred. It opens an orphan, which I21 covers.
+	if x := sent.transaction; x != nil && x.session.defersJoins && sent.indexInStream < sent.stream.firstOfIdentity && sent.outcome == outcomeUnknown {
+		return
+	}
 	if last := p.lastCommittedIndexByStream[sent.stream]; sent.stream.client.idempotent && sent.indexInStream < last {
 		o.w.reportViolation("I17", "batch %d of a client is committed at %d of %s, behind its batch %d", sent.indexInStream, k.firstOffset, p.name, last)
 	}
