@@ -116,7 +116,7 @@ var singleTopicMetadata = memTopics{"rides": {ID: partition.UUID{1}, Partitions:
 // runSession is a minimal driver for a Session. It completes every revocation immediately.
 func runSession(ctx context.Context, s *Service, x *Session, observe func(held []partition.ID)) {
 	in := make(chan SessionInput, 16)
-	timer := time.NewTimer(1) // with a zero duration, the race detector may crash (golang.org/issue/78156)
+	timer := time.NewTimer(0)
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for {

@@ -61,11 +61,6 @@ func callTransactionCoordinator[R any](ctx context.Context, s *Service, name str
 
 // ResolveTransaction reports whether a participant is still to get a marker.
 func (s *Service) ResolveTransaction(ctx context.Context, r txn.ResolveRequest) txn.ResolveResponse {
-	return s.ResolveOrphan(ctx, txn.OrphanRequest{ResolveRequest: r})
-}
-
-// ResolveOrphan is like [Service.ResolveTransaction] for a participant that may not have joined.
-func (s *Service) ResolveOrphan(ctx context.Context, r txn.OrphanRequest) txn.ResolveResponse {
 	errorResponse := func(code partition.Code) txn.ResolveResponse { return txn.ResolveResponse{Code: code} }
 	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		t.transactions.Resolve(time.Now(), token, r)

@@ -23,7 +23,7 @@ type aclState struct {
 
 // ACLs returns the cluster's policy, or nil if it has never had one. Any client may read an [Image], so an
 // image lacks the policy, and so does a table that [Restore] has built.
-func (t *Table) ACLs() *acl.OpaquePolicy { return (*acl.OpaquePolicy)(t.acls.policy) }
+func (t *Table) ACLs() *acl.Policy { return t.acls.policy }
 
 func (t *Table) changeACLs(r ChangeACLs) bool {
 	change, err := r.decode()

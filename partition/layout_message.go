@@ -122,7 +122,7 @@ func (m *InfoRequest) Layout(c *wire.Codec) {
 	c.Flag(2, &m.Transactions)
 	c.FieldWith(3, &m.FindNext, func() { c.Int64(&m.From) })
 	c.Field(4, func() { c.Int32(&m.Producers) })
-	// Field 5 belongs to InfoRequest in package internal/protocol.
+	c.Flag(5, &m.Confirm)
 }
 
 // Layout implements [wire.Message].

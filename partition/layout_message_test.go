@@ -64,6 +64,7 @@ func TestMessagesCarryOptionalTransactionFields(t *testing.T) {
 		codecOf(InfoResponse{Producers: []log.ProducerState{{ID: 1, Epoch: 2, LastSequence: 3, LastTimestamp: 4, TransactionFirst: -1}}}, wire.Decode[InfoResponse]),
 		codecOf(InfoResponse{NextKnown: true}, wire.Decode[InfoResponse]),
 		codecOf(InfoResponse{Undecided: 1, ReadAhead: 2}, wire.Decode[InfoResponse]),
+		codecOf(InfoRequest{FindNext: true, From: 3, Confirm: true}, wire.Decode[InfoRequest]),
 		codecOf(ProduceRequest{Transaction: "t", Join: true, DeferJoin: true}, wire.Decode[ProduceRequest]),
 		codecOf(InfoResponse{Undecided: 1, Next: 2, NextKnown: true, Open: []OpenTransaction{{3, 4, 5, 6}}}, wire.Decode[InfoResponse]),
 	} {

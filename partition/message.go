@@ -140,6 +140,10 @@ type (
 		// FindNext also returns Next, for a reader whose position is From.
 		FindNext bool
 		From     log.Offset
+
+		// Confirm makes the leader first confirm that it has not been replaced, so that the offsets cover all records
+		// that were committed before the request. The adapter for Kafka ignores it.
+		Confirm bool
 	}
 	// InfoResponse is the response to an [InfoRequest]. Code is NotAvailable until the leader knows
 	// its high watermark.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/host"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -45,7 +46,7 @@ type declaredTopic struct {
 	ensured      atomic.Bool
 	use          atomic.Uint32 // the highest topicUse
 
-	successorWarnedAt atomic.Pointer[time.Time]
+	successorLog loglimit.Limiter
 }
 
 // declare records a declaration, unless it is invalid or conflicts with an earlier one. It makes no request.

@@ -47,9 +47,7 @@ func runningJob(ctx context.Context, topic, id string) (delivered time.Time, ok 
 func (a *App) warnOfDroppedSuccessor(topic, id string) {
 	entry, _ := a.topics.Load(topic)
 	declared, _ := entry.(*declaredTopic)
-	last := declared.successorWarnedAt.Load()
-	due := last == nil || time.Since(*last) >= successorWarningInterval
-	if due && declared.successorWarnedAt.CompareAndSwap(last, new(time.Now())) {
+	if declared.successorLog.Allow(successorWarningInterval) {
 		a.logger.Warn("successor of a job is dropped as a repeat, because it has the same ID and no due time",
 			"topic", topic, "id", id, "remedy", "if it should run, send it with service.After or service.Replace")
 	}

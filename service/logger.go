@@ -3,8 +3,9 @@ package service
 import (
 	"context"
 	"log/slog"
-	"sync/atomic"
 	"time"
+
+	"github.com/samsalog/samsa/internal/base/loglimit"
 )
 
 const (
@@ -16,12 +17,12 @@ const (
 // A quietHandler passes a broker's routine messages on as DEBUG. A broker logs each election and rebalance
 // as INFO, which would bury the application's own messages.
 type quietHandler struct {
-	next           slog.Handler
-	lastISRWarning *atomic.Pointer[time.Time] // shared with the derived handlers
+	next   slog.Handler
+	isrLog *loglimit.Limiter // shared with the derived handlers
 }
 
 func newQuietHandler(next slog.Handler) quietHandler {
-	return quietHandler{next, new(atomic.Pointer[time.Time])}
+	return quietHandler{next, new(loglimit.Limiter)}
 }
 
 func (h quietHandler) Enabled(ctx context.Context, level slog.Level) bool {
@@ -33,7 +34,7 @@ func (h quietHandler) Handle(ctx context.Context, r slog.Record) error {
 	case r.Level == slog.LevelInfo && !concernsArchive(r):
 		r.Level = slog.LevelDebug
 	case r.Level != slog.LevelWarn || r.Message != isrShrunk:
-	case h.claimISRWarning(r.Time):
+	case h.isrLog.Allow(isrWarningInterval):
 		r = r.Clone()
 		r.Add("note", "further partitions are logged as DEBUG for a minute; see samsa status")
 	default:
@@ -55,15 +56,10 @@ func concernsArchive(r slog.Record) bool {
 	return false
 }
 
-func (h quietHandler) claimISRWarning(now time.Time) bool {
-	last := h.lastISRWarning.Load()
-	return (last == nil || now.Sub(*last) >= isrWarningInterval) && h.lastISRWarning.CompareAndSwap(last, &now)
-}
-
 func (h quietHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return quietHandler{h.next.WithAttrs(attrs), h.lastISRWarning}
+	return quietHandler{h.next.WithAttrs(attrs), h.isrLog}
 }
 
 func (h quietHandler) WithGroup(name string) slog.Handler {
-	return quietHandler{h.next.WithGroup(name), h.lastISRWarning}
+	return quietHandler{h.next.WithGroup(name), h.isrLog}
 }

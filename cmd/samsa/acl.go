@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
@@ -162,7 +163,7 @@ func removeSuperUser(*flagSet) func(*invocation) error {
 		if p.Enforced && len(p.SuperUsers) == 1 {
 			c.Warn("without a super user, changing the ACLs takes the permission alter on the cluster, or -dir on a broker's machine")
 		}
-		if err := c.confirm("remove the super user %s, which leaves %s", principal, cli.Plural(len(p.SuperUsers)-1, "super user")); err != nil {
+		if err := c.confirm("remove the super user %s, which leaves %s", principal, textfmt.Plural(len(p.SuperUsers)-1, "super user")); err != nil {
 			return err
 		}
 		return c.reportACLChange(c.client.RemoveSuperUser(c.ctx, principal), "%s is no longer a super user", principal)
@@ -182,7 +183,7 @@ func enforceACLs(*flagSet) func(*invocation) error {
 		}
 		question, result := "stop enforcing the ACLs, so that they restrict nobody", aclsNotEnforced
 		if on {
-			question = fmt.Sprintf("enforce %s with %s, and deny everything else", cli.Plural(len(p.ACLs), "ACL"), cli.Plural(len(p.SuperUsers), "super user"))
+			question = fmt.Sprintf("enforce %s with %s, and deny everything else", textfmt.Plural(len(p.ACLs), "ACL"), textfmt.Plural(len(p.SuperUsers), "super user"))
 			result = aclsEnforced
 		}
 		if err := c.confirm("%s", question); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
@@ -121,7 +122,7 @@ func (c *invocation) matchNames(kind, pattern string, all []string, isSupporting
 		}
 	}
 	if len(skipped) > 0 {
-		c.Warn("%q skips %s, such as %s; delete those by name", pattern, cli.Plural(len(skipped), "supporting "+kind), skipped[0])
+		c.Warn("%q skips %s, such as %s; delete those by name", pattern, textfmt.Plural(len(skipped), "supporting "+kind), skipped[0])
 	}
 	if len(matches) == 0 {
 		return nil, fmt.Errorf("no %s matches %.300q; * matches between dots and ** across them, and samsa %[1]s list shows the names", kind, pattern)
@@ -139,7 +140,7 @@ func (c *invocation) confirmDeletion(kind, contents string, names []string) erro
 			fmt.Fprintln(c.Err, cli.EscapeText(name)) // with the question, even if the output is redirected
 		}
 	}
-	return c.confirm("delete these %s with all their %s", cli.Plural(len(names), kind), contents)
+	return c.confirm("delete these %s with all their %s", textfmt.Plural(len(names), kind), contents)
 }
 
 // deleteEach continues after a refusal, but not after a timeout or an interrupt. Each deletion has the full timeout.
@@ -155,7 +156,7 @@ func (c *invocation) deleteEach(kind string, names []string, remove func(name st
 		}
 	}
 	if len(errs) > 0 && len(names) > 1 {
-		errs = append(errs, fmt.Errorf("deleted %d of %s", len(deleted), cli.Plural(len(names), kind)))
+		errs = append(errs, fmt.Errorf("deleted %d of %s", len(deleted), textfmt.Plural(len(names), kind)))
 	}
 	return deleted, errors.Join(errs...)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
@@ -76,6 +77,6 @@ func (c *invocation) printSupportingTopics(parent topics.Parent) error {
 		}
 	}
 	return cli.PrintList(&c.Console, own, []any{"SUPPORTING TOPIC", "HOLDS", "SIZE", "PROBLEM"}, func(t supportingTopic) []any {
-		return []any{t.Config.Name, t.role.Contents(), cli.FormatSize(t.Bytes), cmp.Or(worst[t.Config.Name], "-")}
+		return []any{t.Config.Name, t.role.Contents(), textfmt.Size(t.Bytes), cmp.Or(worst[t.Config.Name], "-")}
 	})
 }

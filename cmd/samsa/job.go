@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/callback"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/jobs"
 )
@@ -205,10 +206,10 @@ func (change jobChange) applyToAll(c *invocation, group string, refs, labels []s
 	}
 	var problems []string
 	if late > 0 {
-		problems = append(problems, fmt.Sprintf("too late to %s %s", change.verb, cli.Plural(late, "job")))
+		problems = append(problems, fmt.Sprintf("too late to %s %s", change.verb, textfmt.Plural(late, "job")))
 	}
 	if unknown > 0 {
-		problems = append(problems, cli.Plural(unknown, "job")+" not found; samsa job list shows the unfinished ones")
+		problems = append(problems, textfmt.Plural(unknown, "job")+" not found; samsa job list shows the unfinished ones")
 	}
 	if len(problems) > 0 {
 		return cli.ProblemFoundError(strings.Join(problems, "; "))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
@@ -51,10 +52,10 @@ func listTopics(f *flagSet) func(*invocation) error {
 			} else if t.Config.KeyHistory {
 				retention += ", key history"
 			}
-			return []any{t.Config.Name, len(t.Partitions), t.Config.Replicas, records, cli.FormatSize(t.Bytes), retention}
+			return []any{t.Config.Name, len(t.Partitions), t.Config.Replicas, records, textfmt.Size(t.Bytes), retention}
 		})
 		if len(folded) > 0 {
-			c.PrintInfo("and %s with %s; see -all, samsa group show or samsa topic show", cli.Plural(len(folded), "supporting topic"), cli.FormatSize(totalSize(folded)))
+			c.PrintInfo("and %s with %s; see -all, samsa group show or samsa topic show", textfmt.Plural(len(folded), "supporting topic"), textfmt.Size(totalSize(folded)))
 		}
 		return err
 	}

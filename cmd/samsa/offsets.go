@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/parallel"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
@@ -174,7 +175,7 @@ func (c *invocation) checkDeletions(info samsa.GroupInfo, deletions []samsa.Posi
 		}
 	}
 	if waiting > 0 && len(info.Members) == 0 {
-		c.Warn("the handlers have %s there, which they will skip unless their Start includes them", cli.Plural(waiting, "waiting record"))
+		c.Warn("the handlers have %s there, which they will skip unless their Start includes them", textfmt.Plural(waiting, "waiting record"))
 	}
 	return nil
 }

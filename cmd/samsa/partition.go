@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 )
 
@@ -93,7 +94,7 @@ func writeReplicaTable(info samsa.PartitionInfo, replicas []replicaState, row fu
 		if i := slices.IndexFunc(info.Lag, func(l samsa.Lag) bool { return l.Broker == r.broker }); i >= 0 {
 			lag = fmt.Sprint(info.Lag[i].Records)
 		}
-		row(r.broker, broker, formatReplicaState(info, r.broker), formatCount(int64(r.end)), lag, cli.FormatSize(r.bytes), info.Damage[r.broker])
+		row(r.broker, broker, formatReplicaState(info, r.broker), formatCount(int64(r.end)), lag, textfmt.Size(r.bytes), info.Damage[r.broker])
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 )
 
@@ -101,16 +102,16 @@ func writeResizePlan(plan samsa.ResizePlan, bytesPerSecond int64, row func(...an
 	if len(plan.Topics) > 0 {
 		row("TOPIC", "REPLICAS", "MIN ISR", "PARTITIONS", "COPY")
 		for _, t := range plan.Topics {
-			row(t.Name, change(t.ReplicasBefore, t.ReplicasAfter), change(t.MinISRBefore, t.MinISRAfter), t.Partitions, cli.FormatSize(t.Bytes))
+			row(t.Name, change(t.ReplicasBefore, t.ReplicasAfter), change(t.MinISRBefore, t.MinISRAfter), t.Partitions, textfmt.Size(t.Bytes))
 		}
 		row()
 	}
 	row("brokers", joinBrokerIDs(plan.Brokers)+formatBrokerChange("draining", plan.Leaving))
 	row("voters", joinBrokerIDs(plan.Voters)+formatBrokerChange("adding", plan.AddVoters)+formatBrokerChange("removing", plan.RemoveVoters))
 	row("partitions to change", plan.Partitions)
-	size := cli.FormatSize(plan.Bytes)
+	size := textfmt.Size(plan.Bytes)
 	if bytesPerSecond > 0 {
-		size += fmt.Sprintf(", at up to %s/s for each broker", cli.FormatSize(bytesPerSecond))
+		size += fmt.Sprintf(", at up to %s/s for each broker", textfmt.Size(bytesPerSecond))
 	}
 	row("to copy", size)
 }
@@ -212,9 +213,9 @@ func formatResizeProgress(p samsa.ResizeProgress) string {
 	if p.Cancelling {
 		return "the resize is cancelled, and its unfinished moves are being reverted"
 	}
-	left := []string{cli.Plural(p.PartitionsLeft, "partition"), cli.FormatSize(p.BytesLeft)}
+	left := []string{textfmt.Plural(p.PartitionsLeft, "partition"), textfmt.Size(p.BytesLeft)}
 	if n := len(p.AddVoters) + len(p.RemoveVoters); n > 0 {
-		left = append(left, cli.Plural(n, "vote"))
+		left = append(left, textfmt.Plural(n, "vote"))
 	}
 	text := fmt.Sprintf("resizing to %s; left: %s", nameBrokers(p.Brokers), strings.Join(left, ", "))
 	if p.Bytes > p.BytesLeft {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/service/health"
@@ -193,9 +194,9 @@ func (s brokerState) formatDisk() string {
 	} else if s.DiskFree < 0 {
 		return "unknown"
 	}
-	text := cli.FormatSize(s.DiskFree) + " free"
+	text := textfmt.Size(s.DiskFree) + " free"
 	if s.DiskTotal > 0 {
-		text += " of " + cli.FormatSize(s.DiskTotal)
+		text += " of " + textfmt.Size(s.DiskTotal)
 	}
 	if s.InMemory {
 		text += " in memory"

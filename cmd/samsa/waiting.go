@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition/topics"
@@ -36,7 +37,7 @@ func describeScheduled(partitions []samsa.GroupPartition) (lines []string) {
 			}
 		}
 		if total > 0 && (i == len(partitions)-1 || partitions[i+1].Topic != p.Topic) {
-			lines = append(lines, fmt.Sprintf("%s has %s; the first is due at %s", p.Topic, cli.Plural(total, "scheduled record"), first.Format(time.RFC3339)))
+			lines = append(lines, fmt.Sprintf("%s has %s; the first is due at %s", p.Topic, textfmt.Plural(total, "scheduled record"), first.Format(time.RFC3339)))
 			total, first = 0, time.Time{}
 		}
 	}

@@ -52,7 +52,6 @@ func (p *partitionState) storedPartition() StoredPartition {
 type externalStoreOutage struct {
 	everAvailable bool      // the database has worked at least once
 	failingSince  time.Time // first error since the last success or the last report; zero if none
-	lastLogged    time.Time // time of the last warning
 	reportedErr   error     // last error passed to the loop
 }
 
@@ -69,8 +68,7 @@ func (c *Consumer) recordExternalStoreError(err error) {
 	if stopped || c.ctx.Err() != nil {
 		return // the consumer is closing
 	}
-	if now.Sub(o.lastLogged) >= outageLogInterval {
-		o.lastLogged = now
+	if c.outageLog.Allow(outageLogInterval) {
 		c.cfg.Logger.Warn("external offsets are not available", "error", err)
 	}
 	if o.failingSince.IsZero() {
@@ -96,7 +94,7 @@ func (c *Consumer) recordExternalStoreSuccess() {
 	if c.pendingErr == c.externalStoreOutage.reportedErr {
 		c.pendingErr = nil
 	}
-	c.externalStoreOutage = externalStoreOutage{everAvailable: true, lastLogged: c.externalStoreOutage.lastLogged}
+	c.externalStoreOutage = externalStoreOutage{everAvailable: true}
 }
 
 // readExternalOffsets reads the partitions' offsets from the application's database, and reports

@@ -10,11 +10,11 @@ import (
 )
 
 // initMember makes member m of group g the owner of an ID, and returns a partition's question about its transaction.
-func (f *fixture) initMember(name string) txn.OrphanRequest {
+func (f *fixture) initMember(name string) txn.ResolveRequest {
 	f.SetMember("g", "m", true)
 	f.send(0, name, txn.InitRequest{Owner: txn.MemberOwner("g", "m"), Home: ownerHome, TimeoutMs: int32(testTimeout.Milliseconds())})
 	f.producers[name] = f.responses[0].(txn.InitResponse).Producer
-	return txn.OrphanRequest{ResolveRequest: txn.ResolveRequest{ProducerID: f.producers[name].ID}, MayBeUnjoined: true}
+	return txn.ResolveRequest{ProducerID: f.producers[name].ID, MayBeUnjoined: true}
 }
 
 func (f *fixture) joinGroup(name string) {

@@ -105,7 +105,7 @@ func (t *Transactions) JoinLocally(now time.Time, token uint64, r txn.JoinReques
 
 // Resolve replies whether a participant is still to get a marker. If not, the participant aborts the
 // transaction, so that reply must not come from a deposed coordinator (rules T9 and T10).
-func (t *Transactions) Resolve(now time.Time, token uint64, r txn.OrphanRequest) {
+func (t *Transactions) Resolve(now time.Time, token uint64, r txn.ResolveRequest) {
 	name, ok := t.issuerOf(&r)
 	if !ok {
 		t.sequencer.barrier()
@@ -119,7 +119,7 @@ func (t *Transactions) Resolve(now time.Time, token uint64, r txn.OrphanRequest)
 
 // issuerOf returns the transactional ID of a request's producer. The leader has authorized only the name
 // that came with the batch, so a batch with another ID's producer must not affect that ID.
-func (t *Transactions) issuerOf(r *txn.OrphanRequest) (string, bool) {
+func (t *Transactions) issuerOf(r *txn.ResolveRequest) (string, bool) {
 	if r.Name != "" {
 		c := t.byName[r.Name]
 		return r.Name, c != nil && c.Issued(r.ProducerID)

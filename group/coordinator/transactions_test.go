@@ -116,12 +116,12 @@ func TestReplyWithoutRecordWaitsForBarrier(t *testing.T) {
 func TestResolveWaitsForBarrierUnlessMarkerIsOwed(t *testing.T) {
 	f := newFixture(t, "a", "b")
 	for _, producer := range f.producers {
-		f.Resolve(f.now, 1, txn.OrphanRequest{ResolveRequest: txn.ResolveRequest{ProducerID: producer.ID, Participant: participant}})
+		f.Resolve(f.now, 1, txn.ResolveRequest{ProducerID: producer.ID, Participant: participant})
 		f.expect("reply 1 after 0")
 		require.Equal(t, txn.ResolveResponse{Owed: true}, f.responses[1])
 	}
 
-	f.Resolve(f.now, 2, txn.OrphanRequest{ResolveRequest: txn.ResolveRequest{ProducerID: 99, Participant: participant}})
+	f.Resolve(f.now, 2, txn.ResolveRequest{ProducerID: 99, Participant: participant})
 	f.expect("barrier 1", "reply 2 after 1")
 	require.Equal(t, txn.ResolveResponse{}, f.responses[2])
 }
@@ -193,7 +193,7 @@ func TestTransactionsKeepNoStateForUnknownOrExpiredIDs(t *testing.T) {
 
 func TestResolveAffectsOnlyTheIDThatTheBatchHasNamed(t *testing.T) {
 	f := newFixture(t, "a", "b")
-	ask := txn.OrphanRequest{ResolveRequest: txn.ResolveRequest{ProducerID: f.producers["a"].ID}, MayBeUnjoined: true}
+	ask := txn.ResolveRequest{ProducerID: f.producers["a"].ID, MayBeUnjoined: true}
 	for name, code := range map[string]partition.Code{"": partition.TransactionCompleting, "a": partition.TransactionCompleting, "b": partition.OK, "unknown": partition.OK} {
 		ask.Name = name
 		f.Resolve(f.now, 1, ask)
@@ -205,7 +205,7 @@ func TestResolveAbortsTheUnjoinedTransactionOfAnExitedProcess(t *testing.T) {
 	f := newFixture(t)
 	f.send(1, "a", txn.InitRequest{Owner: partition.UUID{1}, Home: ownerHome, TimeoutMs: int32(testTimeout.Milliseconds())})
 	f.BrokersChanged(f.now, []partition.Broker{{ID: 1, Directory: ownerHome.Directory, Incarnation: partition.UUID{}.WithStartCount(2)}})
-	f.Resolve(f.now, 2, txn.OrphanRequest{ResolveRequest: txn.ResolveRequest{ProducerID: f.responses[1].(txn.InitResponse).Producer.ID}, MayBeUnjoined: true})
+	f.Resolve(f.now, 2, txn.ResolveRequest{ProducerID: f.responses[1].(txn.InitResponse).Producer.ID, MayBeUnjoined: true})
 	require.Contains(t, f.events, "aborted a")
 }
 
@@ -243,7 +243,7 @@ func TestLocalGroupGetsItsMarkerInTheBatchOfTheVerdict(t *testing.T) {
 		}
 		f.send(1, "a", txn.InitRequest{Owner: partition.UUID{1}, TimeoutMs: 1000})
 		remote := txn.Participant{Partition: partition.ID{Partition: 1}}
-		f.send(2, "a", txn.EndRequest{Producer: f.responses[1].(txn.InitResponse).Producer, Commit: true, Bump: true, Unjoined: &[]txn.Participant{participant, remote}})
+		f.send(2, "a", txn.EndRequest{Producer: f.responses[1].(txn.InitResponse).Producer, Commit: true, Bump: true, Unjoined: []txn.Participant{participant, remote}})
 		require.Len(t, f.batches, 2)
 		require.Equal(t, local, slices.ContainsFunc(f.batches[1], func(r log.Record) bool { return string(r.Key) == participant.Group }))
 		require.Equal(t, !local, slices.Contains(f.markers.Participants, participant))

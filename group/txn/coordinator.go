@@ -77,7 +77,7 @@ type (
 	// Tick reports that time has passed.
 	Tick struct{}
 
-	// Request carries an InitRequest, JoinRequest, EndRequest, AbortRequest or OrphanRequest. Its reply
+	// Request carries an InitRequest, JoinRequest, EndRequest, AbortRequest or ResolveRequest. Its reply
 	// has Token, and comes within [MaxWait].
 	Request struct {
 		Token   uint64

@@ -97,7 +97,7 @@ func (d *driver) add(id Identity, all ...Participant) any {
 
 // owes asks as a group does.
 func (d *driver) owes(producerID int64, p Participant) bool {
-	return d.send(OrphanRequest{ResolveRequest: ResolveRequest{producerID, p}}).(ResolveResponse).Owed
+	return d.send(ResolveRequest{ProducerID: producerID, Participant: p}).(ResolveResponse).Owed
 }
 
 func epoch(n int16) Identity { return Identity{ID: 100, Epoch: n} }

@@ -21,12 +21,12 @@ func deferring(t *testing.T) *driver {
 }
 
 func (d *driver) commitTo(id Identity, all ...Participant) any {
-	return d.send(EndRequest{Producer: id, Commit: true, Bump: true, AwaitMarkers: true, UntilReadable: true, Unjoined: &all})
+	return d.send(EndRequest{Producer: id, Commit: true, Bump: true, AwaitMarkers: true, UntilReadable: true, Unjoined: all})
 }
 
 // resolve asks as a partition does.
 func (d *driver) resolve(id Identity, p Participant, age time.Duration) any {
-	return d.send(OrphanRequest{ResolveRequest: ResolveRequest{id.ID, p}, MayBeUnjoined: true, Epoch: id.Epoch, AgeMs: age.Milliseconds()})
+	return d.send(ResolveRequest{ProducerID: id.ID, Participant: p, MayBeUnjoined: true, Epoch: id.Epoch, AgeMs: age.Milliseconds()})
 }
 
 func TestEndStoresItsParticipantsWithTheVerdict(t *testing.T) {
@@ -47,13 +47,13 @@ func TestEndStoresItsParticipantsWithTheVerdict(t *testing.T) {
 
 func TestEndRefusesParticipants(t *testing.T) {
 	d := deferring(t)
-	require.Equal(t, EndResponse{Code: partition.Malformed}, d.send(EndRequest{Producer: epoch(0), Commit: true, Unjoined: &[]Participant{left}}), "without Bump")
+	require.Equal(t, EndResponse{Code: partition.Malformed}, d.send(EndRequest{Producer: epoch(0), Commit: true, Unjoined: []Participant{left}}), "without Bump")
 	many := make([]Participant, maxParticipants+1)
 	for i := range many {
 		many[i].Partition.Partition = partition.PartitionID(i)
 	}
 	require.Equal(t, EndResponse{Code: partition.Malformed}, d.commitTo(epoch(0), many...))
-	growth, _ := d.Growth(EndRequest{Producer: epoch(0), Unjoined: &many})
+	growth, _ := d.Growth(EndRequest{Producer: epoch(0), Unjoined: many})
 	require.Positive(t, growth[limits.Transactions])
 
 	d.init(bob, Identity{})
@@ -87,7 +87,7 @@ func TestCommitRespondsOnceReadableButStillOwesItsMarkers(t *testing.T) {
 
 func TestCommitThatWaitsBehindAnAbortCountsAsCommitting(t *testing.T) {
 	d := deferring(t)
-	d.send(EndRequest{Producer: epoch(0), Bump: true, Unjoined: &[]Participant{left}})
+	d.send(EndRequest{Producer: epoch(0), Bump: true, Unjoined: []Participant{left}})
 	require.False(t, d.Committing())
 	d.commitTo(epoch(1), left)
 	require.True(t, d.Committing())

@@ -84,7 +84,7 @@ func (m *EndRequest) Layout(c *wire.Codec) {
 	c.Bool(&m.Bump)
 	c.Bool(&m.AwaitMarkers)
 	c.Flag(1, &m.UntilReadable)
-	c.FieldIf(2, m.Unjoined != nil, func() { layOutParticipants(c.New(&m.Unjoined), c) })
+	c.Field(2, func() { layOutParticipants(&m.Unjoined, c) })
 }
 
 // Layout implements [wire.Message].
@@ -105,7 +105,7 @@ func (m *AbortRequest) Layout(c *wire.Codec) {
 func (m *Response) Layout(c *wire.Codec) { c.Int16(&m.Code) }
 
 // Layout implements [wire.Message].
-func (m *OrphanRequest) Layout(c *wire.Codec) {
+func (m *ResolveRequest) Layout(c *wire.Codec) {
 	c.Int64(&m.ProducerID)
 	layOutParticipant(&m.Participant, c)
 	c.FieldWith(1, &m.MayBeUnjoined, func() {
@@ -163,8 +163,8 @@ func (m *MarkRequest) Layout(c *wire.Codec) {
 	c.Bool(&m.Marker.Commit)
 	c.Flag(1, &m.EndsEpoch)
 	c.Flag(2, &m.UntilReadable)
-	c.FieldIf(3, m.More != nil, func() {
-		for t := range c.List(c.New(&m.More), maxListLength, minTargetBytes) {
+	c.Field(3, func() {
+		for t := range c.List(&m.More, maxListLength, minTargetBytes) {
 			t.Partition.Layout(c)
 			c.Int32(&t.Epoch)
 		}

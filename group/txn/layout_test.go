@@ -49,7 +49,7 @@ func codecCases(t testing.TB) []codecCase {
 		newCodecCase(t, "EndResponse", EndResponse{3, id, Aborted, false}),
 		newCodecCase(t, "AbortRequest", AbortRequest{"n", 3}),
 		newCodecCase(t, "Response", Response{3}),
-		newCodecCase(t, "ResolveRequest", OrphanRequest{ResolveRequest: ResolveRequest{3, left}}),
+		newCodecCase(t, "ResolveRequest", ResolveRequest{ProducerID: 3, Participant: left}),
 		newCodecCase(t, "ResolveResponse", ResolveResponse{3, true}),
 		newCodecCase(t, "ListRequest", ListRequest{3, "n", true}),
 		newCodecCase(t, "ListResponse", ListResponse{3, []Info{{"n", id, "c", 4, 5, Decided, 6, Identity{7, 8}, Committed, 9, 10, both, false, Home{}}}}),
@@ -60,10 +60,10 @@ func codecCases(t testing.TB) []codecCase {
 
 		newCodecCase(t, "InitResponse/deferred", InitResponse{3, "t", id, true}),
 		newCodecCase(t, "JoinRequest/deferred", JoinRequest{"n", id, true, both, 7}),
-		newCodecCase(t, "EndRequest/deferred", EndRequest{"n", id, true, true, true, true, &both}),
+		newCodecCase(t, "EndRequest/deferred", EndRequest{"n", id, true, true, true, true, both}),
 		newCodecCase(t, "EndResponse/deferred", EndResponse{3, id, Aborted, true}),
-		newCodecCase(t, "OrphanRequest", OrphanRequest{ResolveRequest{3, left}, true, 4, 5, "n"}),
-		newCodecCase(t, "MarkRequest/readable", MarkRequest{left, 3, log.Marker{Serial: 6}, true, true, &[]MarkTarget{{left.Partition, 4}, {}}}),
+		newCodecCase(t, "OrphanRequest", ResolveRequest{3, left, true, 4, 5, "n"}),
+		newCodecCase(t, "MarkRequest/readable", MarkRequest{left, 3, log.Marker{Serial: 6}, true, true, []MarkTarget{{left.Partition, 4}, {}}}),
 
 		newCodecCase(t, "VerdictRequest", VerdictRequest{id}),
 		newCodecCase(t, "VerdictResponse", VerdictResponse{3, true}),

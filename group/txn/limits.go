@@ -67,7 +67,7 @@ func (c *Coordinator) Growth(message any) (growth limits.Amounts, priority limit
 		}
 		priority = limits.Established
 	case EndRequest:
-		growth, priority = c.growthBy(r.Producer, UnjoinedParticipants(r)), limits.Established
+		growth, priority = c.growthBy(r.Producer, r.Unjoined), limits.Established
 	}
 	if home.isEmbedded() {
 		priority = limits.Host

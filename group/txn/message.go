@@ -61,8 +61,8 @@ type (
 		AwaitMarkers bool
 		// UntilReadable ends that wait once readers see the commit (rule T14).
 		UntilReadable bool
-		// Unjoined, if not nil, lists participants to add before the verdict (rule T12). It requires Bump.
-		Unjoined *[]Participant
+		// Unjoined lists participants to add before the verdict (rule T12). It requires Bump.
+		Unjoined []Participant
 	}
 	// EndResponse is the response to an [EndRequest].
 	EndResponse struct {
@@ -85,21 +85,9 @@ type (
 	}
 )
 
-// UnjoinedParticipants returns the list that r.Unjoined points to.
-func UnjoinedParticipants(r EndRequest) []Participant {
-	if r.Unjoined == nil {
-		return nil
-	}
-	return *r.Unjoined
-}
-
 // Targets returns all partitions of a request that is not for a group.
-func Targets(r MarkRequest) []MarkTarget {
-	all := []MarkTarget{{r.Participant.Partition, r.Epoch}}
-	if r.More != nil {
-		all = append(all, *r.More...)
-	}
-	return all
+func (m *MarkRequest) Targets() []MarkTarget {
+	return append([]MarkTarget{{m.Participant.Partition, m.Epoch}}, m.More...)
 }
 
 // A Response is a response that has only a code.
@@ -130,11 +118,8 @@ type (
 	ResolveRequest struct {
 		ProducerID  int64
 		Participant Participant
-	}
-	// OrphanRequest is a [ResolveRequest] with the optional fields of rule T13. A group and a broker of an
-	// earlier release do not set them, because their transactions have always joined.
-	OrphanRequest struct {
-		ResolveRequest
+
+		// The other fields are for rule T13. A group does not set them, because its transactions have always joined.
 		MayBeUnjoined bool
 		Epoch         int16  // of the open transaction
 		AgeMs         int64  // the time since its first batch
@@ -205,8 +190,8 @@ type (
 		// UntilReadable asks for the response once readers see a commit (rule T14). OK then does not
 		// mean that the marker is committed.
 		UntilReadable bool
-		// More, if not nil, lists further partitions of the same leader. OK applies to all of them.
-		More *[]MarkTarget
+		// More lists further partitions of the same leader. OK applies to all of them.
+		More []MarkTarget
 	}
 	// A MarkTarget is a partition, and its leader epoch as known to the sender.
 	MarkTarget struct {

@@ -20,7 +20,7 @@ func ErrorResponse(message any, code partition.Code) any {
 		return JoinResponse{Code: code}
 	case EndRequest:
 		return EndResponse{Code: code}
-	case OrphanRequest:
+	case ResolveRequest:
 		return ResolveResponse{Code: code}
 	}
 	return Response{Code: code}
@@ -40,7 +40,7 @@ func (c *Coordinator) handleRequest(w waiter) {
 		response, awaitMarkers = c.handleEnd(&r), r.AwaitMarkers
 	case AbortRequest:
 		response, awaitMarkers = c.handleAbort(&r), true
-	case OrphanRequest:
+	case ResolveRequest:
 		resp := c.handleResolve(&r)
 		response, needsBarrier = resp, resp == ResolveResponse{}
 	default:
@@ -167,12 +167,12 @@ func (c *Coordinator) join(all []Participant, ageMs int64) bool {
 
 // handleEnd implements rule T4, and the coordinator's part of T12.
 func (c *Coordinator) handleEnd(r *EndRequest) any {
-	switch unjoined := UnjoinedParticipants(*r); {
-	case len(unjoined) == 0, c.checkIdentity(r.Producer) != partition.OK, c.hasJoined(unjoined...):
+	switch {
+	case len(r.Unjoined) == 0, c.checkIdentity(r.Producer) != partition.OK, c.hasJoined(r.Unjoined...):
 	case r.Bump && !r.Commit && c.markersOverdue(c.now): // the partitions abort the orphans (rule T16)
 	case c.phase == Decided:
 		return nil
-	case !r.Bump || !c.join(unjoined, 0):
+	case !r.Bump || !c.join(r.Unjoined, 0):
 		return EndResponse{Code: partition.Malformed}
 	}
 	wanted, last := VerdictOf(r.Commit), Unknown
@@ -199,7 +199,7 @@ func (c *Coordinator) handleEnd(r *EndRequest) any {
 }
 
 // handleResolve implements the coordinator's part of rules T9 and T13.
-func (c *Coordinator) handleResolve(r *OrphanRequest) ResolveResponse {
+func (c *Coordinator) handleResolve(r *ResolveRequest) ResolveResponse {
 	// An identity that has ended a transaction and is still current predates KIP-890, and never defers.
 	mayBeNamed := r.MayBeUnjoined && c.producer == Identity{r.ProducerID, r.Epoch} && (c.writer != c.producer || c.phase == Open)
 	switch {

@@ -44,7 +44,7 @@ func (c *Coordinator) mayDefer() bool {
 }
 
 // enqueue records a partition of the queued transaction.
-func (c *Coordinator) enqueue(r *OrphanRequest) {
+func (c *Coordinator) enqueue(r *ResolveRequest) {
 	if c.queued == nil {
 		c.queued = &queuedTransaction{started: c.now.Add(-time.Duration(max(r.AgeMs, 0)) * time.Millisecond)}
 	}

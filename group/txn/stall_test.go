@@ -22,7 +22,7 @@ func behindMarkers(t *testing.T) *driver {
 }
 
 func (d *driver) abortWith(id Identity, all ...Participant) any {
-	return d.send(EndRequest{Producer: id, Bump: true, AwaitMarkers: true, UntilReadable: true, Unjoined: &all})
+	return d.send(EndRequest{Producer: id, Bump: true, AwaitMarkers: true, UntilReadable: true, Unjoined: all})
 }
 
 func TestQueuedTransactionIsAbortedOnceTheMarkersStall(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 // old, and must not be taken as proof that a request is allowed. With Config.RequireACLs, it is always enforced.
 func (v LocalMetadataView) ACLs() (policy *acl.Policy, caughtUp bool) {
 	opaque, caughtUp := v.Node.ACLs()
-	if policy = (*acl.Policy)(opaque); v.required != nil {
+	if policy = opaque; v.required != nil {
 		policy = v.required.enforce(policy)
 	}
 	return policy, caughtUp

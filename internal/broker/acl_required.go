@@ -43,7 +43,7 @@ func (s *Server) keepEnforcementOn(ctx context.Context) {
 	router, logged := s.cfg.Groups.peers, ""
 	isOff := func() bool {
 		stored, caughtUp := s.cfg.Node.ACLs()
-		return caughtUp && !(*acl.Policy)(stored).Enforced()
+		return caughtUp && !stored.Enforced()
 	}
 	for router.WaitUntil(ctx, isOff) == nil {
 		switch err := router.ACLs().Change(ctx, acl.Change{Enforce: new(true)}); {
@@ -75,7 +75,7 @@ func (s *Server) brokerRequiringACLs(ctx context.Context) partition.BrokerID {
 // enforcementIsPending reports whether a broker requires ACLs, but has not yet switched them on for the cluster.
 func (s *Server) enforcementIsPending(ctx context.Context) bool {
 	stored, _ := s.cfg.Node.ACLs()
-	return !(*acl.Policy)(stored).Enforced() && s.brokerRequiringACLs(ctx) != partition.NoBroker
+	return !stored.Enforced() && s.brokerRequiringACLs(ctx) != partition.NoBroker
 }
 
 // awaitsRestoredACLs reports whether a recovery from a backup may be about to replace an empty policy. Clients

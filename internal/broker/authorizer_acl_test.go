@@ -109,7 +109,7 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 		rule("InitTransactions EndTransaction", nil, transact),
 		rule("InitTransactions", &txn.InitRequest{Name: txn.RandomNamePrefix + "1"}, allow(acl.Write, acl.TransactionalID, txn.RandomNamePrefix+"1")),
 		rule("JoinTransaction", &txn.JoinRequest{Name: "t", Participants: []txn.Participant{{Partition: rides}, {Group: "g"}}}, transact, onRides(acl.Write), onGroup(acl.Read)),
-		rule("EndTransaction", &txn.EndRequest{Name: "t", Unjoined: &[]txn.Participant{{Group: "g"}, {Partition: rides}}}, transact, onRides(acl.Write), onGroup(acl.Read)),
+		rule("EndTransaction", &txn.EndRequest{Name: "t", Unjoined: []txn.Participant{{Group: "g"}, {Partition: rides}}}, transact, onRides(acl.Write), onGroup(acl.Read)),
 		rule("CommitInTransaction", &txn.CommitRequest{Name: "t", Group: "g", Partitions: commits}, transact, onGroup(acl.Read), onRides(acl.Read)),
 		rule("ListTransactions", &txn.ListRequest{Name: "t"}, allow(acl.Describe, acl.TransactionalID, "t")),
 

@@ -4,20 +4,19 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
 // This file has the reads that a replaced leader must not serve. Lookups by key are confirmed in package node.
 
-func (s *Server) handleInfo(ctx context.Context, req protocol.InfoRequest) partition.InfoResponse {
+func (s *Server) handleInfo(ctx context.Context, req partition.InfoRequest) partition.InfoResponse {
 	confirmation := partition.OK
 	if req.Confirm {
 		wait := s.cfg.Node.ConfirmLeader(ctx, req.ID, log.NoEpoch)
 		confirmation = wait()
 	}
-	resp := s.cfg.Node.HandleInfo(ctx, req.InfoRequest)
+	resp := s.cfg.Node.HandleInfo(ctx, req)
 	if resp.Code == partition.OK {
 		resp.Code = confirmation
 	}

@@ -3,9 +3,9 @@ package broker
 import (
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/limits"
 	"github.com/samsalog/samsa/replica/control"
@@ -19,13 +19,9 @@ func (c *Coordinators) SetLimits(self partition.BrokerID, amounts limits.Amounts
 // refusalLogger returns a function that logs one refusal per limit and minute. Most of Kafka's responses
 // have no message, so their clients cannot name the setting.
 func refusalLogger(logger *slog.Logger) func(limits.Kind, int64) {
-	var mu sync.Mutex
-	loggedAt := make(map[limits.Kind]time.Time)
+	var limiter loglimit.ByKey[limits.Kind]
 	return func(k limits.Kind, limit int64) {
-		mu.Lock()
-		defer mu.Unlock()
-		if time.Since(loggedAt[k]) >= time.Minute {
-			loggedAt[k] = time.Now()
+		if limiter.Allow(k, time.Minute) {
 			logger.Warn("limit reached; request refused", "limit", k.String(), "max", limit, "setting", k.Setting())
 		}
 	}

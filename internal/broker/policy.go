@@ -7,7 +7,6 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/classic"
-	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/acl"
@@ -144,7 +143,7 @@ func filterSessionResponse(a *authorizer, _ partition.SessionRequest, resp parti
 	return resp, data
 }
 
-func authorizePartitionInfo(_ context.Context, a *authorizer, req protocol.InfoRequest) authorizationDecision[partition.InfoResponse] {
+func authorizePartitionInfo(_ context.Context, a *authorizer, req partition.InfoRequest) authorizationDecision[partition.InfoResponse] {
 	code, _ := a.checkPermissionByTopicID(opDescribe, req.ID.Topic)
 	if req.Producers != 0 { // Kafka's DescribeProducers
 		code = cmp.Or(code, a.checkTopicACL(acl.Read, req.ID.Topic))

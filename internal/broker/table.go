@@ -30,7 +30,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRouteWithData(protocol.ProduceIf, authorizeProduceIf, s.handleProduceIf),
 		newRouteWithData(protocol.Read, authorizeRead, s.handleFetch).withResponseFilter(filterReadResponse),
 		newRouteWithData(protocol.ReadSession, authorizeReadSession, s.handleSessionFetch).withResponseFilter(filterSessionResponse),
-		newRoute(protocol.LeaderInfo, authorizePartitionInfo, s.handleInfo).withSecondCheck(),
+		newRoute(protocol.PartitionInfo, authorizePartitionInfo, s.handleInfo).withSecondCheck(),
 		newRoute(protocol.FindTime, authorizeFindTime, node.HandleFindTime).withSecondCheck(),
 		newRoute(protocol.FindMaxTime, authorizeFindMaxTime, node.HandleFindMaxTime).withSecondCheck(),
 		newRoute(protocol.LookUpKeys, authorizeKeyLookup, node.HandleKeyLookup).withSecondCheck(),

@@ -106,21 +106,6 @@ func ParseRate(text string) (int64, error) {
 
 var bitsPattern = regexp.MustCompile(`([KMGT]i?b|(?i:bits?|bps))$`)
 
-// FormatSize formats a number of bytes for a person, in a form that ParseSize reads. A negative number is unknown.
-func FormatSize(n int64) string {
-	if n < 0 {
-		return UnknownCell
-	}
-	if n < 1<<10 {
-		return fmt.Sprintf("%d B", n)
-	}
-	size, units := float64(n)/(1<<10), "KMGT"
-	for size >= 1023.95 && len(units) > 1 {
-		size, units = size/(1<<10), units[1:]
-	}
-	return fmt.Sprintf("%.1f %ciB", size, units[0])
-}
-
 // FormatDuration formats a setting for a person, in a form that a flag reads.
 func FormatDuration(d time.Duration) string {
 	switch {
@@ -130,14 +115,6 @@ func FormatDuration(d time.Duration) string {
 		return fmt.Sprintf("%dd", d/Day)
 	}
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
-}
-
-// Plural returns a count with its noun, such as "1 vote" or "2 votes".
-func Plural(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }
 
 var timeNormalizer = strings.NewReplacer(" +0000 UTC", "Z", " UTC", "Z", " Z", "Z", " +", "+", " -", "-", "T", " ", "/", "-")

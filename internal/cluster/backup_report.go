@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
@@ -61,11 +61,6 @@ func (bc BackupClient) ReportAndListDamage(ctx context.Context, report protocol.
 }
 
 func truncateReport(r protocol.BackupReport) protocol.BackupReport {
-	r.Archive, r.Error = truncateText(r.Archive, protocol.MaxArchiveName), truncateText(r.Error, protocol.MaxBackupError)
+	r.Archive, r.Error = textfmt.Truncate(r.Archive, protocol.MaxArchiveName), textfmt.Truncate(r.Error, protocol.MaxBackupError)
 	return r
-}
-
-// truncateText returns s as valid UTF-8 of at most limit bytes.
-func truncateText(s string, limit int) string {
-	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
 }

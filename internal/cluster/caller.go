@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/identity"
@@ -18,8 +18,7 @@ import (
 type Caller struct {
 	Logger *slog.Logger
 
-	mu       sync.Mutex // guards loggedAt
-	loggedAt map[misdirection]time.Time
+	logged loglimit.ByKey[misdirection]
 }
 
 // A misdirection is an address together with the process to which it has led.
@@ -28,10 +27,7 @@ type misdirection struct {
 	reached identity.Rejection
 }
 
-const (
-	misdirectionLogInterval = 10 * time.Minute
-	maxLoggedMisdirections  = 256
-)
+const misdirectionLogInterval = 10 * time.Minute
 
 // Call sends f to addr. If the receiver does not admit it, the error wraps an [*identity.Rejection], and
 // so matches [transport.ErrRefused].
@@ -87,15 +83,5 @@ func (c *Caller) logOtherCluster(addr string, cluster partition.UUID) {
 }
 
 func (c *Caller) shouldLog(addr string, r identity.Rejection) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	key := misdirection{addr, r}
-	if at, logged := c.loggedAt[key]; logged && time.Since(at) < misdirectionLogInterval {
-		return false
-	}
-	if c.loggedAt == nil || len(c.loggedAt) >= maxLoggedMisdirections {
-		c.loggedAt = make(map[misdirection]time.Time)
-	}
-	c.loggedAt[key] = time.Now()
-	return true
+	return c.logged.Allow(misdirection{addr, r}, misdirectionLogInterval)
 }

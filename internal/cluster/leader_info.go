@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 
-	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -48,8 +47,8 @@ func (r *Router) askForInfo(ctx context.Context, topic string, p partition.Parti
 	}
 	err = r.AskLeader(ctx, topic, p, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
 		id = found
-		req := protocol.InfoRequest{InfoRequest: partition.InfoRequest{ID: id}, Confirm: mustConfirm()}
-		info, err = r.requestInfo(ctx, leader, req)
+		req := partition.InfoRequest{ID: id, Confirm: mustConfirm()}
+		info, err = r.Info(ctx, leader, req)
 		return info.Code, err
 	})
 	return id, info, err

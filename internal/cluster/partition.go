@@ -138,14 +138,10 @@ func formatPartitionName(topic string, p partition.PartitionID) string {
 // Info implements [consume.Cluster]. from need not be the leader: while a partition has none, its
 // replicas can still report damage.
 func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error) {
-	return r.requestInfo(ctx, from, protocol.InfoRequest{InfoRequest: req})
-}
-
-func (r *Router) requestInfo(ctx context.Context, from partition.BrokerID, req protocol.InfoRequest) (partition.InfoResponse, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lostRequestTimeout, errRequestLost)
 	defer cancel()
 	st, _ := r.routingState(req.ID)
-	return invoke(ctx, r, protocol.LeaderInfo, from, req, r.sameLeader(req.ID, st.Leader))
+	return invoke(ctx, r, protocol.PartitionInfo, from, req, r.sameLeader(req.ID, st.Leader))
 }
 
 // FindTime implements [consume.Cluster].

@@ -66,6 +66,7 @@ type Router struct {
 	ctx        context.Context // cancelled when the router is closed
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
+	values     sync.Map // see Value
 
 	lastSyncFailed atomic.Bool  // whether the last syncMetadataBestEffort failed
 	openListeners  atomic.Int32 // number of open listeners; see RegisterListener

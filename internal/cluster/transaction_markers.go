@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -62,8 +61,7 @@ func (tc TransactionClient) markRequestsByLeader(m txn.Markers) (requests []txn.
 	for _, to := range m.Participants {
 		if st, exists := tc.router.View.State(to.Partition); exists && st.Leader != partition.NoBroker {
 			if i, ok := indexByLeader[st.Leader]; ok {
-				more := cmp.Or(requests[i].More, new([]txn.MarkTarget))
-				requests[i].More, *more = more, append(*more, txn.MarkTarget{Partition: to.Partition, Epoch: st.Epoch})
+				requests[i].More = append(requests[i].More, txn.MarkTarget{Partition: to.Partition, Epoch: st.Epoch})
 				continue
 			}
 			indexByLeader[st.Leader] = len(requests)
@@ -82,7 +80,7 @@ func (tc TransactionClient) deliverMarkersSeparately(ctx context.Context, req tx
 		})
 	}
 	send(req.Participant)
-	for _, t := range txn.Targets(req)[1:] {
+	for _, t := range req.More {
 		send(txn.Participant{Partition: t.Partition})
 	}
 	return sending.Wait()
@@ -115,7 +113,7 @@ func (tc TransactionClient) tryDeliverMarker(ctx context.Context, req txn.MarkRe
 			return false
 		}
 		if _, exists = tc.router.View.State(id); !exists {
-			return req.More == nil
+			return len(req.More) == 0
 		}
 	}
 	st, err := tc.router.awaitLeader(ctx, id)
@@ -124,5 +122,5 @@ func (tc TransactionClient) tryDeliverMarker(ctx context.Context, req txn.MarkRe
 	}
 	req.Epoch = st.Epoch
 	resp, err := invoke(ctx, tc.router, protocol.MarkTransaction, st.Leader, req, tc.router.sameLeaderEpoch(id, st))
-	return err == nil && (resp.Code == partition.OK || resp.Code == partition.InvalidTopic && req.More == nil) // an internal topic takes no transactional batches
+	return err == nil && (resp.Code == partition.OK || resp.Code == partition.InvalidTopic && len(req.More) == 0) // an internal topic takes no transactional batches
 }

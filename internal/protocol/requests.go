@@ -163,7 +163,7 @@ var (
 	// MarkTransaction delivers a verdict to the leader of a partition or the coordinator of a group.
 	MarkTransaction = declareMethod[txn.MarkRequest, txn.Response](78, "MarkTransaction")
 	// ResolveTransaction asks whether a participant is still to get a marker.
-	ResolveTransaction = declareMethod[txn.OrphanRequest, txn.ResolveResponse](79, "ResolveTransaction")
+	ResolveTransaction = declareMethod[txn.ResolveRequest, txn.ResolveResponse](79, "ResolveTransaction")
 	// CheckVerdict asks whether an open transaction has committed.
 	CheckVerdict = declareMethod[txn.VerdictRequest, txn.VerdictResponse](91, "CheckVerdict")
 )

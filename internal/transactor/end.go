@@ -125,7 +125,7 @@ func (t *Transactor) abort(ctx context.Context) {
 func (t *Transactor) requestAbort(ctx context.Context, req txn.EndRequest) (resp txn.EndResponse, _ error) {
 	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
 		resp, err = t.cfg.Router.Transactions().EndTransaction(ctx, req)
-		if req.Unjoined != nil && refusesParticipants(resp.Code) {
+		if len(req.Unjoined) > 0 && refusesParticipants(resp.Code) {
 			req.Unjoined = nil // their leaders abort the orphans once the epoch has risen
 			resp, err = t.cfg.Router.Transactions().EndTransaction(ctx, req)
 		}

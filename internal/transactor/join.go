@@ -30,14 +30,11 @@ func (t *Transactor) defersJoins() bool {
 	return t.mayDefer && txn.IsRandomName(t.cfg.Init.Name) && t.cfg.Router.Transactions().CoordinatorAvailable(t.cfg.Init.Name)
 }
 
-// written returns the partitions that the End must name, or nil if there are none.
-func (j *deferredJoins) written() *[]txn.Participant {
+// written returns the partitions that the End must name.
+func (j *deferredJoins) written() []txn.Participant {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.partitions) == 0 {
-		return nil
-	}
-	return new(slices.Clip(j.partitions))
+	return slices.Clip(j.partitions)
 }
 
 func (j *deferredJoins) stop() {

@@ -66,13 +66,13 @@ type Transactor struct {
 
 	// The holder of busy owns the remaining fields.
 	identity   txn.Identity
-	mayDefer   bool               // see txn.InitResponse
-	written    *[]txn.Participant // those that the End of the latest transaction must name
-	needsInit  bool               // the identity is missing, or may have an unfinished transaction
-	lastUsed   time.Time          // when the coordinator last issued an identity
-	needsNewID bool               // see txn.InitRequest.NewID
-	unmarked   []partition.ID     // the partitions that may lack a marker of a generated ID; never changed in place
-	timesOutAt time.Time          // of a generated ID's latest transaction
+	mayDefer   bool              // see txn.InitResponse
+	written    []txn.Participant // those that the End of the latest transaction must name
+	needsInit  bool              // the identity is missing, or may have an unfinished transaction
+	lastUsed   time.Time         // when the coordinator last issued an identity
+	needsNewID bool              // see txn.InitRequest.NewID
+	unmarked   []partition.ID    // the partitions that may lack a marker of a generated ID; never changed in place
+	timesOutAt time.Time         // of a generated ID's latest transaction
 	fenced     bool
 	inDoubt    bool  // a commit may have reached the coordinator, and no verdict has come back
 	commitErr  error // why the latest request to commit has got no verdict

@@ -7,10 +7,6 @@ import (
 	"github.com/samsalog/samsa/internal/base/wire"
 )
 
-// An OpaquePolicy is a [Policy] without its methods. Importable packages of the engine return it, so that
-// those methods do not become part of their API.
-type OpaquePolicy Policy
-
 // A ChangeRequest asks the controller to change the cluster's policy.
 type ChangeRequest struct {
 	Seen   int64 // the newest metadata offset that the sender knows

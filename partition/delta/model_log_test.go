@@ -181,7 +181,7 @@ func (l *modelLog) randomACLChange() acl.Change {
 	case n == 4:
 		return acl.Change{RemoveSuperUsers: []string{user}}
 	case n < 7:
-		if entries := (*acl.Policy)(l.table.ACLs()).Entries(); len(entries) > 0 {
+		if entries := l.table.ACLs().Entries(); len(entries) > 0 {
 			return acl.Change{Delete: []acl.Entry{pick(l.rng, entries)}}
 		}
 	}

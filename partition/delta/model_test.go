@@ -154,7 +154,7 @@ func (m *model) serve(b *modelBroker, request []byte, caller acl.Caller) (x exch
 		return image, extent
 	}
 	currentViewer := func() Viewer {
-		policy := (*acl.Policy)(b.table.ACLs())
+		policy := b.table.ACLs()
 		if b.requiresACLs {
 			policy = policy.Apply(acl.Change{Enforce: new(true)})
 		}

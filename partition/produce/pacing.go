@@ -129,15 +129,9 @@ func (q *partitionQueue) recordQueueTimeout(b *batch) {
 	q.mu.Lock()
 	progressing := q.lastAck.After(opened)
 	q.mu.Unlock()
-	if progressing && p.memoryBudget.halvePendingBytesLimit(opened) && p.warningRateLimitAllows() {
+	if progressing && p.memoryBudget.halvePendingBytesLimit(opened) && p.timeoutLog.Allow(warningLogInterval) {
 		p.cfg.Logger.Warn("records timed out behind others, fewer may wait", "topic", q.topic.name, "partition", q.id.Partition)
 	}
-}
-
-// warningRateLimitAllows rate-limits warnings. It returns true at most once per warningLogInterval.
-func (p *Producer) warningRateLimitAllows() bool {
-	now, last := time.Now().UnixNano(), p.lastWarning.Load()
-	return (last == 0 || now-last >= int64(warningLogInterval)) && p.lastWarning.CompareAndSwap(last, now)
 }
 
 // recordAttemptTimeout handles an attempt of b that timed out, which suggests a slow link. The
@@ -149,7 +143,7 @@ func (q *partitionQueue) recordAttemptTimeout(b *batch, after time.Duration) {
 	q.canPipeline, q.lastRoundTrip = false, roundTrip{}
 	next := q.sizeAndTimeoutTuner.Bytes()
 	q.mu.Unlock()
-	if !healthy || !q.producer.warningRateLimitAllows() {
+	if !healthy || !q.producer.timeoutLog.Allow(warningLogInterval) {
 		return
 	}
 	q.producer.cfg.Logger.Warn("batch timed out, next ones smaller", "topic", q.topic.name, "partition", q.id.Partition,

@@ -182,7 +182,7 @@ func TestBrokerWithFullDiskGivesUpLeadershipAndLeavesISR(t *testing.T) {
 			other := k.createTopic(partition.TopicConfig{Name: "other", Replicas: 2})
 			require.ElementsMatch(t, brokerIDs(2, 3), k.partitionState(other).Replicas)
 			wide := partition.ID{Topic: uuid(7)}
-			k.sendRequest(CreateTopic{partition.TopicConfig{Name: "wide", Replicas: 3}, wide.Topic})
+			k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: "wide", Replicas: 3}, Topic: wide.Topic})
 			require.ElementsMatch(t, brokerIDs(1, 2, 3), k.partitionState(wide).Replicas)
 			require.ElementsMatch(t, brokerIDs(2, 3), k.partitionState(wide).ISR)
 		},

@@ -72,8 +72,8 @@ type CreateTopic struct {
 	Config partition.TopicConfig
 	Topic  partition.UUID // the new topic's ID, which the host generates at random
 
-	KafkaConfigs string // see [partition.Topic]
-	ChooseKeyHash bool // see [partition.CreateTopicRequest]
+	KafkaConfigs  string // see [partition.Topic]
+	ChooseKeyHash bool   // see [partition.CreateTopicRequest]
 }
 
 func (Lead) input()            {}

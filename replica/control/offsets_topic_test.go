@@ -49,7 +49,7 @@ func TestOffsetsTopicGrowsWithTheCluster(t *testing.T) {
 	require.Equal(t, partition.State{Replicas: brokerIDs(1), ISR: brokerIDs(1), Leader: 1}, k.partitionState(id))
 
 	// Creating the topic again succeeds, even with a different configuration.
-	again := k.sendRequest(CreateTopic{partition.TopicConfig{Name: OffsetsTopic, Partitions: 3}, uuid(9)})
+	again := k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: OffsetsTopic, Partitions: 3}, Topic: uuid(9)})
 	require.Equal(t, partition.OK, again.(partition.CreateTopicResponse).Code)
 
 	k.startBroker(2)

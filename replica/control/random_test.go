@@ -107,7 +107,7 @@ func (w *randomCluster) randomStep() {
 	case n < 35:
 		w.registerOrHeartbeat(p)
 	case n < 38:
-		w.send(w.newRequestInput(CreateTopic{w.randomTopicConfig(), uuid(w.rng.IntN(1 << 30))}))
+		w.send(w.newRequestInput(CreateTopic{Config: w.randomTopicConfig(), Topic: uuid(w.rng.IntN(1 << 30))}))
 	case n < 60:
 		w.actAsLeader(p)
 		w.discardRandomReplicas()

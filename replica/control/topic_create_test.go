@@ -67,10 +67,10 @@ func TestCreateTopicAppliesDefaultsAndRejectsInvalidConfig(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			k := newClusterWithBrokers(t, 4)
-			k.sendRequest(CreateTopic{config{Name: "taken", Partitions: 2}, taken})
+			k.sendRequest(CreateTopic{Config: config{Name: "taken", Partitions: 2}, Topic: taken})
 			k.killBrokers(tt.fenced...)
 			topic := uuid(2)
-			got := k.sendRequest(CreateTopic{tt.config, topic})
+			got := k.sendRequest(CreateTopic{Config: tt.config, Topic: topic})
 			if tt.made.Name == "" {
 				require.Equal(t, tt.want, got)
 				return
@@ -94,7 +94,7 @@ func TestConcurrentCreatesOfSameNameYieldOneTopic(t *testing.T) {
 	k.holdProposals = true
 	k.register(RegisterRequest{Broker: testBroker(9, 1)}) // puts an entry in flight
 	for i, name := range []string{"rides", "rides", "Rides", "other"} {
-		k.sendRequest(CreateTopic{partition.TopicConfig{Name: name}, uuid(i + 1)})
+		k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: name}, Topic: uuid(i + 1)})
 	}
 	k.commitProposal()
 	require.Len(t, k.proposedRecords, 2) // rides and other
@@ -112,7 +112,7 @@ func TestDefaultReplicationFactorCountsUnregisteredVoters(t *testing.T) {
 	k.controller = New(Config{Voters: 3}, k.table)
 	k.stepController(Lead{})
 	k.startBroker(1)
-	got := k.sendRequest(CreateTopic{partition.TopicConfig{Name: "rides"}, uuid(1)})
+	got := k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: "rides"}, Topic: uuid(1)})
 	require.Equal(t, partition.InvalidReplicas, got.(partition.CreateTopicResponse).Code)
 	k.startBroker(2)
 	k.startBroker(3)

@@ -118,7 +118,7 @@ func TestUncleanElectionPicksMostCompleteReplicaOnlyOnRequest(t *testing.T) {
 			elect(k, id, 1)
 			k.register(RegisterRequest{Broker: testBroker(2, 77)})
 			k.holdProposals = true
-			k.sendRequest(CreateTopic{partition.TopicConfig{Name: "other", Replicas: 2}, uuid(50)}) // puts an entry in flight
+			k.sendRequest(CreateTopic{Config: partition.TopicConfig{Name: "other", Replicas: 2}, Topic: uuid(50)}) // puts an entry in flight
 			resp(k, 1, LogEnd{ID: id, End: 8})
 			k.holdProposals = false
 			k.proposedRecords = []partition.Record{partition.ChangeBroker{ID: 2, Epoch: k.brokerEpoch(2)}} // a delayed record that unfences broker 2 commits first

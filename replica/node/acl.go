@@ -4,14 +4,14 @@ import "github.com/samsalog/samsa/partition/acl"
 
 // publishedACLs holds the results of [Node.ACLs].
 type publishedACLs struct {
-	policy   *acl.OpaquePolicy
+	policy   *acl.Policy
 	caughtUp bool
 }
 
 // ACLs returns the policy in the latest metadata, without taking a lock. caughtUp is false until the metadata
 // includes this process's registration. Until then it may be empty or arbitrarily old, so it does not prove
 // that ACLs are not enforced.
-func (n *Node) ACLs() (policy *acl.OpaquePolicy, caughtUp bool) {
+func (n *Node) ACLs() (policy *acl.Policy, caughtUp bool) {
 	if p := n.acls.Load(); p != nil {
 		return p.policy, p.caughtUp
 	}

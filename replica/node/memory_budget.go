@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/local"
@@ -28,9 +29,9 @@ const (
 type evictionState struct {
 	maxSegmentBytes int64 // limits the segment size, because only whole segments are evicted
 
-	lock     chan struct{} // semaphore: guards the fields below; producers wait for it while one of them evicts
-	retryAt  time.Time     // see evictionBackoff
-	warnedAt time.Time
+	lock    chan struct{} // semaphore: guards the fields below; producers wait for it while one of them evicts
+	retryAt time.Time     // see evictionBackoff
+	warning loglimit.Limiter
 }
 
 // memorySegmentBytes returns the largest segment of an in-memory broker. It ends with one of the pages in which
@@ -84,8 +85,7 @@ func (j *logMaintainer) evictRecords() {
 		now := time.Now()
 		if !deleted {
 			s.retryAt = now.Add(min(max(evictionBackoff, 10*now.Sub(began)), maxEvictionBackoff))
-		} else if now.Sub(s.warnedAt) >= evictionWarningInterval {
-			s.warnedAt = now
+		} else if s.warning.Allow(evictionWarningInterval) {
 			j.logger.Warn("memory filled up; oldest records deleted", "broker", j.self, "bytes", bytes)
 		}
 	}

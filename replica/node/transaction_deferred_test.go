@@ -120,11 +120,11 @@ func TestWriteMarkersFailsIfAnyPartitionDoes(t *testing.T) {
 		second.mustSend(transactionalBatch(7, 0, 0))
 		req := txn.MarkRequest{
 			Participant: txn.Participant{Partition: x.id}, Epoch: log.NoEpoch, Marker: log.Marker{ProducerID: 7, Serial: 1, Commit: true},
-			More: &[]txn.MarkTarget{{Partition: second.id, Epoch: 99}},
+			More: []txn.MarkTarget{{Partition: second.id, Epoch: 99}},
 		}
 		require.Equal(t, partition.UnknownEpoch, x.leader().WriteMarkers(t.Context(), req))
 		require.Empty(t, second.readAll(false))
-		(*req.More)[0].Epoch = log.NoEpoch
+		req.More[0].Epoch = log.NoEpoch
 		require.Equal(t, partition.OK, x.leader().WriteMarkers(t.Context(), req))
 		require.Equal(t, [][]log.Offset{{0}, {0}}, [][]log.Offset{x.readAll(false), second.readAll(false)})
 	})
@@ -137,7 +137,7 @@ func TestLeaderAsksOftenAboutATransactionUntilItHasJoined(t *testing.T) {
 	}
 	runTransactionTest(t, 1, partition.TopicConfig{}, func(t *testing.T, x transactionTest) {
 		c := &x.coordinator
-		askedWithin := func(d time.Duration, response txn.ResolveResponse) (asked []txn.OrphanRequest) {
+		askedWithin := func(d time.Duration, response txn.ResolveResponse) (asked []txn.ResolveRequest) {
 			c.set(func() { c.resolve, c.resolves = response, nil })
 			time.Sleep(d)
 			synctest.Wait()
@@ -150,9 +150,9 @@ func TestLeaderAsksOftenAboutATransactionUntilItHasJoined(t *testing.T) {
 		asked := askedWithin(4*txn.UnjoinedCheckInterval, unjoined)
 		require.Len(t, asked, 4)
 		require.InDelta(t, 750, asked[0].AgeMs, 250)
-		require.Equal(t, txn.OrphanRequest{
-			ResolveRequest: txn.ResolveRequest{ProducerID: 7, Participant: txn.Participant{Partition: x.id}},
-			MayBeUnjoined:  true, Epoch: 3, AgeMs: asked[0].AgeMs, Name: "payments",
+		require.Equal(t, txn.ResolveRequest{
+			ProducerID: 7, Participant: txn.Participant{Partition: x.id},
+			MayBeUnjoined: true, Epoch: 3, AgeMs: asked[0].AgeMs, Name: "payments",
 		}, asked[0])
 
 		require.Len(t, askedWithin(txn.OrphanCheckInterval, txn.ResolveResponse{Owed: true}), 1)

@@ -13,7 +13,7 @@ import (
 	"github.com/samsalog/samsa/replica/internal/local"
 )
 
-// coordinatorTimeout limits a ResolveOrphan request.
+// coordinatorTimeout limits a ResolveTransaction request.
 const coordinatorTimeout = 5 * txn.MaxWait
 
 // An openTransaction identifies a transaction in a leader's log.
@@ -22,7 +22,7 @@ type openTransaction struct {
 	first log.Offset
 }
 
-// An orphanCheck is the latest ResolveOrphan request for an open transaction.
+// An orphanCheck is the latest ResolveTransaction request for an open transaction.
 type orphanCheck struct {
 	sentAt time.Time
 	done   atomic.Bool
@@ -85,7 +85,7 @@ func (n *Node) runOrphanCheckLoop() {
 func (n *Node) abortIfOrphaned(r *Replica, role *local.Role, t log.ProducerTransaction) (joined bool) {
 	ctx, cancel := context.WithTimeout(n.ctx, coordinatorTimeout)
 	defer cancel()
-	resp, err := n.transactionCoordinators.ResolveOrphan(ctx, r.OrphanRequest(time.Now(), t))
+	resp, err := n.transactionCoordinators.ResolveTransaction(ctx, r.OrphanRequest(time.Now(), t))
 	if err != nil || resp.Code != partition.OK {
 		return false
 	}

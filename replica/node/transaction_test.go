@@ -27,7 +27,7 @@ type fakeCoordinator struct {
 	err      error
 	delay    time.Duration // between the choice of a response and its arrival
 	joins    []txn.JoinRequest
-	resolves []txn.OrphanRequest
+	resolves []txn.ResolveRequest
 }
 
 func (c *fakeCoordinator) set(change func()) {
@@ -47,16 +47,12 @@ func (c *fakeCoordinator) JoinTransaction(ctx context.Context, req txn.JoinReque
 	return resp, err
 }
 
-func (c *fakeCoordinator) ResolveTransaction(context.Context, txn.ResolveRequest) (txn.ResolveResponse, error) {
-	panic("a leader must send an OrphanRequest")
-}
-
 // CheckVerdict rules out no commit.
 func (c *fakeCoordinator) CheckVerdict(context.Context, txn.VerdictRequest) (txn.VerdictResponse, error) {
 	return txn.VerdictResponse{Committing: true}, nil
 }
 
-func (c *fakeCoordinator) ResolveOrphan(_ context.Context, req txn.OrphanRequest) (txn.ResolveResponse, error) {
+func (c *fakeCoordinator) ResolveTransaction(_ context.Context, req txn.ResolveRequest) (txn.ResolveResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.resolves = append(c.resolves, req)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
@@ -38,7 +39,7 @@ type hold struct {
 // freed too little. The maps are immutable.
 type holds struct {
 	retention, eviction atomic.Pointer[map[partition.ID]hold]
-	warnedAt            time.Time // of a failed poll; guarded by groupPositions.lock
+	failedPollLog       loglimit.Limiter
 }
 
 // all returns the larger hold of each partition.
@@ -165,8 +166,7 @@ func (h *holdRound) poll(r *Replica, upTo log.Offset) *groupPoll {
 		}
 		return upTo <= p.endsBefore[r.ID] && p.isNewerThan(freshPollAge)
 	})
-	if p.err != nil && r.env.ctx.Err() == nil && time.Since(r.env.holds.warnedAt) >= pollWarningInterval {
-		r.env.holds.warnedAt = time.Now()
+	if p.err != nil && r.env.ctx.Err() == nil && r.env.holds.failedPollLog.Allow(pollWarningInterval) {
 		r.env.logger.Warn("groups unavailable; old records kept in case a handler needs them", "broker", r.env.self, "error", p.err)
 	}
 	return p

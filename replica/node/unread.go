@@ -1,8 +1,6 @@
 package node
 
 import (
-	"time"
-
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/replica/internal/retention"
@@ -27,8 +25,7 @@ func (h replicaCallbacks) KeepUnread(from, to log.Offset) log.Offset {
 	}
 	r.env.tickers.retention.RequestAt(p.expiry(groupPollInterval))
 	r.env.tickers.compaction.RequestAt(p.expiry(groupPollInterval))
-	if time.Since(r.warnedOfUnreadAt) > retention.GracePeriod && r.env.ctx.Err() == nil {
-		r.warnedOfUnreadAt = time.Now()
+	if r.env.ctx.Err() == nil && r.unreadLog.Allow(retention.GracePeriod) {
 		attrs := []any{"partition", r.name(), "from", from, "below", to}
 		if p.err != nil {
 			attrs = append(attrs, "error", p.err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -136,7 +137,7 @@ func singleLineErrorText(err error) string {
 	const maxLen = 300
 	text := strings.Join(strings.Fields(err.Error()), " ")
 	if len(text) > maxLen {
-		text = strings.ToValidUTF8(text[:maxLen], "") + "..."
+		text = textfmt.Truncate(text, maxLen) + "..."
 	}
 	return text
 }

@@ -118,7 +118,7 @@ func (w *workers) endCanceledAttempt(s *partitionState, it *window.Item, now tim
 }
 
 func (w *workers) logFailure(it *window.Item, res attemptResult) {
-	if suppressed, ok := w.failureLog.allow(failureLogInterval); ok {
+	if suppressed, ok := w.failureLog.Count(failureLogInterval); ok {
 		w.cfg.Logger.Warn("handler failed; its record will be retried", "group", w.cfg.Group, "topic", it.Record.Topic, "partition", it.Record.Partition,
 			"offset", it.Record.Offset, "attempt", it.Attempt, "retry_in", res.retryDelay, "error", res.errText, "suppressed", suppressed)
 	}

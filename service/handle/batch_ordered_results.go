@@ -72,7 +72,7 @@ func (w *workers) paceBatches(passed []*batchEntry) {
 		first.partition.failures.lastError = res.errText
 		first.partition.failures.open.update(first.item, &res)
 		w.streaks.recordFailure(first.item.Route, now)
-		if suppressed, ok := w.batchFailureLog.allow(failureLogInterval); ok {
+		if suppressed, ok := w.batchFailureLog.Count(failureLogInterval); ok {
 			w.cfg.Logger.Warn("batch failed; its records will be passed again", "group", w.cfg.Group, "topic", first.item.Record.Topic,
 				"records", len(passed), "next_call_in", w.dispatcher.remainingBatchPause(now), "error", res.errText, "suppressed", suppressed)
 		}

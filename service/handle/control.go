@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -32,7 +33,7 @@ type jobController struct {
 
 	producer   *samsa.Producer
 	started    time.Time // the origin of the member's uptime
-	failureLog logLimiter
+	failureLog loglimit.Limiter
 	responding bool // a request is being served; guarded by the monitor
 }
 

@@ -49,7 +49,7 @@ func (c *jobController) follow(ctx context.Context, topic string) {
 		delay := time.Second
 		if err := c.serve(ctx, topic, &next); errors.Is(err, samsa.ErrDenied) {
 			delay = controlRefusalDelay
-			if _, ok := c.failureLog.allow(waitLogWarningInterval); ok {
+			if c.failureLog.Allow(waitLogWarningInterval) {
 				c.cfg.Logger.Warn("control topic not usable; jobs cannot be canceled or run early", "group", c.cfg.Group, "topic", topic, "error", err,
 					"remedy", "allow the handlers to read and write this topic")
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/partition/topics/deadletter"
 )
 
@@ -128,5 +129,5 @@ func decodeDeadLetter(rec samsa.Record) (Letter, bool) {
 // dead letter stores.
 func truncatedErrorText(err error) string {
 	text := err.Error()
-	return strings.ToValidUTF8(text[:min(len(text), 1000)], "")
+	return textfmt.Truncate(text, 1000)
 }

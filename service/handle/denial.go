@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/service/internal/denial"
 )
 
@@ -24,7 +25,7 @@ type denialPause struct {
 	cause    error // the latest denial
 	deniedAt time.Time
 	resume   *time.Timer // not nil while no handler may start
-	log      logLimiter
+	log      loglimit.Limiter
 }
 
 // recentDenial returns the latest denial, unless its record has had time to succeed. It requires the monitor.
@@ -37,7 +38,7 @@ func (o *outbox) recentDenial() error {
 
 // pauseForDenial keeps handlers from starting for a while. It acquires the monitor.
 func (o *outbox) pauseForDenial(err error) {
-	if _, ok := o.denial.log.allow(denialLogInterval); ok {
+	if o.denial.log.Allow(denialLogInterval) {
 		o.cfg.Logger.Error("handlers are paused", "group", o.cfg.Group, "error", err,
 			"remedy", "grant the permission that the error names; the handlers then continue by themselves")
 	}

@@ -2,7 +2,6 @@ package handle
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/samsalog/samsa/service/handle/window"
@@ -15,27 +14,6 @@ const (
 	failureLogInterval  = time.Minute
 	maxTrackedFailures  = 8 // per partition; other records take their places when they fail again
 )
-
-// A logLimiter allows the first message immediately, and then one per interval.
-type logLimiter struct {
-	mu         sync.Mutex // guards the fields below
-	next       time.Time
-	suppressed int
-}
-
-// allow reports whether to log a message, and if so, how many were suppressed since the last one.
-func (l *logLimiter) allow(interval time.Duration) (suppressed int, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now := time.Now()
-	if now.Before(l.next) {
-		l.suppressed++
-		return 0, false
-	}
-	l.next = now.Add(interval)
-	suppressed, l.suppressed = l.suppressed, 0
-	return suppressed, true
-}
 
 // openFailures holds the latest failure of some of a partition's unfinished records.
 type openFailures []diagnostics.Failure

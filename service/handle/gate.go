@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"github.com/samsalog/samsa"
 )
 
 // isolationWaitTimeout bounds how long a crash suspect and ordinary attempts wait for each other.
@@ -17,39 +15,12 @@ const isolationWaitTimeout = 5 * time.Minute
 // while no other handler of the same client does, whatever its group or partition. It is a
 // readers-writer lock with timeouts in which suspects are the writers.
 type handlerIsolationLock struct {
-	refCount     int           // active calls of Run; guarded by isolationLocks.mu
-	exclusiveSem chan struct{} // capacity 1; held by the current crash suspect
-
 	mu                sync.Mutex    // guards the fields below
+	exclusiveSem      chan struct{} // capacity 1; held by the current crash suspect; nil before the first
 	exclusiveReleased chan struct{} // closed when ordinary attempts may start again; nil if they may start now
 	sharedDrained     chan struct{} // closed when sharedHolders reaches 0; nil if no crash suspect is waiting
 	sharedHolders     int           // ordinary attempts of the current generation
 	generation        int           // incremented when a crash suspect gives up waiting for running attempts
-}
-
-// isolationLocks holds the isolation lock of every client for which Run is active.
-var isolationLocks = struct {
-	mu       sync.Mutex
-	byClient map[*samsa.Client]*handlerIsolationLock
-}{byClient: make(map[*samsa.Client]*handlerIsolationLock)}
-
-// isolationLockFor returns the isolation lock of a client, creating it if necessary. The lock is
-// removed once every caller has called release.
-func isolationLockFor(client *samsa.Client) (g *handlerIsolationLock, release func()) {
-	isolationLocks.mu.Lock()
-	defer isolationLocks.mu.Unlock()
-	if g = isolationLocks.byClient[client]; g == nil {
-		g = &handlerIsolationLock{exclusiveSem: make(chan struct{}, 1)}
-		isolationLocks.byClient[client] = g
-	}
-	g.refCount++
-	return g, func() {
-		isolationLocks.mu.Lock()
-		defer isolationLocks.mu.Unlock()
-		if g.refCount--; g.refCount == 0 {
-			delete(isolationLocks.byClient, client)
-		}
-	}
 }
 
 // tryLockShared is lockShared, but returns ok == false instead of waiting.
@@ -97,6 +68,11 @@ func (g *handlerIsolationLock) unlockShared(generation int) {
 // lockExclusive waits until a crash suspect may run alone or ctx is done. In both cases the caller
 // must call release, which is idempotent.
 func (g *handlerIsolationLock) lockExclusive(ctx context.Context) (release func()) {
+	g.mu.Lock()
+	if g.exclusiveSem == nil {
+		g.exclusiveSem = make(chan struct{}, 1)
+	}
+	g.mu.Unlock()
 	select {
 	case g.exclusiveSem <- struct{}{}:
 	case <-ctx.Done():

@@ -7,14 +7,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/samsalog/samsa"
 )
 
 func TestIsolationLockStopsWaitingForHungHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, release := isolationLockFor(new(samsa.Client))
-		defer release()
+		g := new(handlerIsolationLock)
 		ctx, last := t.Context(), time.Now()
 		waited := func(want time.Duration, msg string) {
 			require.Equal(t, want, time.Since(last), msg)

@@ -1,7 +1,6 @@
 package handle
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group/deploy"
-	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/service/internal/handover"
 	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/pause"
@@ -47,29 +45,24 @@ func hasDeadLetter(ctx context.Context, client *samsa.Client, group string, coun
 	return false, nil
 }
 
-// awaitHandover returns nil once no handler or process with the same name has the group's progress.
-func awaitHandover(ctx context.Context, guard *handover.Guard) error {
-	paused := &pause.Reporter{Client: guard.Client, Logger: guard.Logger, Group: guard.Group, Stateless: guard.Group == guard.Self.Name}
-	defer paused.Clear()
-	wait := newDeployWait(paused, "handlers wait for the former build")
-	for {
-		began := time.Now()
-		stepCtx, cancel := context.WithTimeout(ctx, handoverStepTimeout)
-		err := guard.Step(stepCtx)
-		cancel()
-		switch {
-		case err == nil, ctx.Err() != nil:
-			return cmp.Or(ctx.Err(), err)
-		case !pause.IsObstacle(err), errors.Is(err, keystate.ErrForeignClaim):
-			return fmt.Errorf("handle: group %q: %w", guard.Group, err)
+func handoverPrecondition(guard *handover.Guard) precondition {
+	reporter := &pause.Reporter{Client: guard.Client, Logger: guard.Logger, Group: guard.Group, Stateless: guard.Group == guard.Self.Name}
+	attempt := func(ctx context.Context, _ *wait) (readiness, error) {
+		ctx, cancel := context.WithTimeout(ctx, handoverStepTimeout)
+		defer cancel()
+		err := guard.Step(ctx)
+		if err != nil && !pause.IsObstacle(err) || errors.Is(err, keystate.ErrForeignClaim) {
+			return fatal, fmt.Errorf("handle: group %q: %w", guard.Group, err)
 		}
-		delay, isProblem := wait.report(err)
-		if isProblem {
-			guard.StorePause(ctx, err)
-		}
-		interval := max(handoverPollInterval, 10*time.Since(began)) // a costly step is repeated less often
-		sleep.For(ctx, min(delay, interval))
+		return readinessOf(err), err
 	}
+	report := func(ctx context.Context, w *wait, cause error) {
+		if w.reportDeploy(reporter, "handlers wait for the former build", cause) {
+			guard.StorePause(ctx, cause)
+		}
+		w.delay = min(w.delay, max(handoverPollInterval, 10*time.Since(w.attemptBegan))) // a costly step is repeated less often
+	}
+	return precondition{attempt: attempt, report: report, maxBackoff: maxDeployBackoff}
 }
 
 // checkHandover returns an error that makes the member leave its group, unless it may start at these commits.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/unexported"
 )
 
@@ -28,7 +29,7 @@ type maintainer struct {
 
 	trigger       trigger
 	newPartitions []*partitionState // not maintained yet; guarded by the monitor
-	slowCallLog   logLimiter
+	slowCallLog   loglimit.Limiter
 }
 
 // A maintenanceState is the maintainer's state for one partition.
@@ -87,7 +88,7 @@ func (m *maintainer) logSlowCall() {
 	if slow.Running == 0 {
 		return
 	}
-	if _, ok := m.slowCallLog.allow(slowCallLogInterval); ok {
+	if m.slowCallLog.Allow(slowCallLogInterval) {
 		m.cfg.Logger.Warn("handler has not returned", "group", m.cfg.Group, "topic", slow.Topic, "partition", slow.Partition, "offset", slow.Offset,
 			"running", slow.Running.Truncate(time.Second))
 	}

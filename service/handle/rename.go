@@ -10,7 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group/deploy"
-	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/topics"
@@ -35,32 +35,31 @@ type renamer struct {
 	state *stateBinder // nil without state
 	pause *pauseReporter
 
-	lastRunning time.Time // when the other group was last seen with members, or the wait began
+	holder      string    // the other group, if the last attempt has found it
+	lastRunning time.Time // when that was last seen with members, or the wait began
 	markedAt    time.Time // when markedPause was stored
 	markedPause string
 }
 
-// await returns nil once the handlers may join their group.
-func (r *renamer) await(ctx context.Context) error {
-	wait := newDeployWait(&r.pause.Reporter, "handlers wait for the rename of their group")
-	r.lastRunning = wait.began
-	for {
-		holder, err := r.step(ctx)
-		switch {
-		case err == nil && wait.announced:
-			r.pause.Clear()
-			return nil
-		case err == nil, errors.Is(err, samsa.ErrClosed), ctx.Err() != nil:
-			return cmp.Or(ctx.Err(), err)
-		}
-		err = r.pause.grants.Explain(fmt.Errorf("group %q cannot take over from group %q yet: %w", r.Group, cmp.Or(holder, r.cfg.FormerGroup), err))
-		delay, isProblem := wait.report(err)
-		if !isProblem {
-			err = nil
-		}
-		r.mark(ctx, err, holder)
-		sleep.For(ctx, delay)
+func (r *renamer) precondition() precondition {
+	return precondition{attempt: r.attempt, report: r.report, maxBackoff: maxDeployBackoff}
+}
+
+func (r *renamer) attempt(ctx context.Context, w *wait) (_ readiness, err error) {
+	r.lastRunning = times.Later(r.lastRunning, w.began)
+	r.holder, err = r.step(ctx)
+	if result := readinessOf(err); result == ready || result == fatal {
+		return result, err
 	}
+	err = fmt.Errorf("group %q cannot take over from group %q yet: %w", r.Group, cmp.Or(r.holder, r.cfg.FormerGroup), err)
+	return readinessOf(err), r.pause.grants.Explain(err)
+}
+
+func (r *renamer) report(ctx context.Context, w *wait, cause error) {
+	if !w.reportDeploy(&r.pause.Reporter, "handlers wait for the rename of their group", cause) {
+		cause = nil
+	}
+	r.mark(ctx, cause, r.holder)
 }
 
 // mark stores the cause of a pause for the health checks of other clients, or withdraws it if that is nil.
@@ -144,10 +143,10 @@ func (r *renamer) checkStopped(ctx context.Context, group string) error {
 	return change.Check()
 }
 
-// warnIfFormerGroupIgnored explains why Config.FormerGroup has had no effect. It must follow await.
-func (r *renamer) warnIfFormerGroupIgnored(ctx context.Context) {
+// warnIfFormerGroupIgnored explains why Config.FormerGroup has had no effect. It never fails.
+func (r *renamer) warnIfFormerGroupIgnored(ctx context.Context) error {
 	if r.cfg.FormerGroup == "" {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, renameStepTimeout)
 	defer cancel()
@@ -160,6 +159,7 @@ func (r *renamer) warnIfFormerGroupIgnored(ctx context.Context) {
 		r.cfg.Logger.Warn("former group does not exist; this group starts as a new one", "group", r.Group,
 			"former_group", r.cfg.FormerGroup, "remedy", "unless this cluster is new, check the spelling of FormerGroup")
 	}
+	return nil
 }
 
 // startsOnUsedTopic reports whether the group is known to be new, although one of its topics has had records.

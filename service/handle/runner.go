@@ -68,7 +68,7 @@ func newRunner(m *member, res resources) *runner {
 	standby := newWaitLogStandby(m, mu, partitions, share, jobBudget)
 	opener := &waitLogOpener{
 		member: m, mu: mu, backoff: backoff, dispatcher: dispatcher, committer: committer, standby: standby,
-		producer: res.waitLogProducer, share: share, jobBudget: jobBudget, warnedAt: make(map[[2]string]time.Time),
+		producer: res.waitLogProducer, share: share, jobBudget: jobBudget,
 	}
 	mover := &waitLogMover{member: m, mu: mu, memory: memory, dispatcher: dispatcher, opener: opener}
 	outbox := &outbox{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -39,7 +40,7 @@ type stateKeeper struct {
 	cache      *keystate.Cache
 	limit      *keystate.Limit
 	trigger    trigger // the assignment has changed
-	refusalLog logLimiter
+	refusalLog loglimit.Limiter
 
 	// The monitor guards these.
 	refused  bool  // the group has members that cannot keep state

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
@@ -70,37 +70,40 @@ type stateBinder struct {
 	names       keystate.Names
 	inputs      []string // of the handler, or of its process
 	formerGroup string
-	started     bool // a conflict no longer ends RunState, because an operator has caused it
+
+	// layout is from the latest successful attempt. After the first, a conflict no longer ends RunState, because an
+	// operator has caused it.
+	layout *stateLayout
 }
 
-// await waits until the state can be used. It returns no layout if ctx is done first. Meanwhile the
-// handlers stay out of their group, so that an operator can reset it.
-func (b *stateBinder) await(ctx context.Context, client *samsa.Client, pause *pauseReporter) (*stateLayout, error) {
-	var limiter logLimiter
-	for backoff := minStateBackoff; ; backoff = min(2*backoff, maxStateBackoff) {
-		_, changed := unexported.Router(client).View.Changed()
+// precondition keeps the handlers out of their group until the state can be used, so that an operator can reset it.
+func (b *stateBinder) precondition(client *samsa.Client, pause *pauseReporter) precondition {
+	attempt := func(ctx context.Context, w *wait) (readiness, error) {
+		_, w.wake = unexported.Router(client).View.Changed()
 		layout, err := b.bind(ctx, client)
-		switch {
+		switch isFirst := b.layout == nil; {
 		case err == nil:
-			if !b.started {
+			if isFirst {
 				layout.warnOfMixedInputs(pause.Logger)
 			}
-			b.started = true
-			return layout, nil
+			b.layout = layout
 		case errors.Is(err, keystate.ErrForeignClaim) && b.wasRenamed(ctx, client):
-			return nil, fmt.Errorf("%w: %w", errRejoin, err)
-		case errors.Is(err, samsa.ErrClosed), !b.started && (errors.Is(err, keystate.ErrConflict) || isRefusal(err)):
-			return nil, fmt.Errorf("handle: group %q: %w", b.names.Group, err)
-		case backoff > time.Second && ctx.Err() == nil:
-			logStateRefusal(ctx, pause.Logger, &limiter, b.names, err)
-			if isRefusal(err) { // a health check cannot find that out by itself
-				pause.Publish(pause.grants.Explain(err))
-			}
+			return fatal, fmt.Errorf("%w: %w", errRejoin, err)
+		case readinessOf(err) == fatal, isFirst && (errors.Is(err, keystate.ErrConflict) || isRefusal(err)):
+			return fatal, fmt.Errorf("handle: group %q: %w", b.names.Group, err)
 		}
-		if !sleep.UntilEvent(ctx, changed, backoff) {
-			return nil, nil
+		return readinessOf(err), err
+	}
+	report := func(ctx context.Context, w *wait, cause error) {
+		if w.delay <= time.Second {
+			return
+		}
+		logStateRefusal(ctx, pause.Logger, &w.log, b.names, cause)
+		if isRefusal(cause) { // a health check cannot find that out by itself
+			pause.Publish(pause.grants.Explain(cause))
 		}
 	}
+	return precondition{attempt: attempt, report: report, maxBackoff: maxStateBackoff}
 }
 
 func (b *stateBinder) bind(ctx context.Context, client *samsa.Client) (_ *stateLayout, err error) {
@@ -147,12 +150,12 @@ func (m *member) checkStateProgress(ctx context.Context, commits ...samsa.Positi
 }
 
 // logStateRefusal reports why no handler runs. It is an ERROR if the cause does not pass by itself.
-func logStateRefusal(ctx context.Context, logger *slog.Logger, limiter *logLimiter, names keystate.Names, err error) {
+func logStateRefusal(ctx context.Context, logger *slog.Logger, limiter *loglimit.Limiter, names keystate.Names, err error) {
 	level := slog.LevelWarn
-	if isRefusal(err) || keystate.NeedsOperator(err) {
+	if readinessOf(err) == needsOperator {
 		level = slog.LevelError
 	}
-	if _, ok := limiter.allow(stateRefusalInterval); ok {
+	if limiter.Allow(stateRefusalInterval) {
 		err = denial.Handler{Group: names.Group, Topics: []string{names.Input}, State: names.State}.Explain(err)
 		logger.Log(ctx, level, "state not usable; its handlers are paused", "group", names.Group, "state", names.State, "error", err)
 	}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -49,7 +49,8 @@ type waitLogOpener struct {
 	// The monitor guards these.
 	jobBudget *backlog.Budget
 	reserve   jobReserve
-	warnedAt  map[[2]string]time.Time // time of the last warning by source topic and message
+
+	warnings loglimit.ByKey[[2]string] // by source topic and message
 }
 
 // newJobBudget returns the full budget for the indexes of a runner's wait logs. Tests replace it.
@@ -369,15 +370,7 @@ func (w *waitLogOpener) warnAboutWaitLog(s *partitionState, msg string, err erro
 	if s.wait.ctx.Err() != nil {
 		return
 	}
-	key := [2]string{s.tp.Topic, msg}
-	w.mu.Lock()
-	due := time.Since(w.warnedAt[key]) > waitLogWarningInterval
-	if due {
-		maps.DeleteFunc(w.warnedAt, func(_ [2]string, at time.Time) bool { return time.Since(at) > waitLogWarningInterval })
-		w.warnedAt[key] = time.Now()
-	}
-	w.mu.Unlock()
-	if due {
+	if w.warnings.Allow([2]string{s.tp.Topic, msg}, waitLogWarningInterval) {
 		waitTopic := topics.WaitTopic(w.cfg.Group, s.tp.Topic)
 		if err != nil {
 			err = unexported.Router(w.client).Explain(s.wait.ctx, err, cluster.OnTopics(waitTopic))

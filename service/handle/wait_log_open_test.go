@@ -353,7 +353,7 @@ func TestWaitLogWarningIsRepeatedDailyPerTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &openerFixture{T: t} // without a cluster, a day passes at once
 		m := &member{cfg: Config{Logger: slog.New(slog.NewTextHandler(f, nil))}, handlerCtx: t.Context()}
-		opener := &waitLogOpener{member: m, mu: newMonitor(), warnedAt: make(map[[2]string]time.Time)}
+		opener := &waitLogOpener{member: m, mu: newMonitor()}
 		warn := func(topic string, p samsa.PartitionID, msg string) {
 			pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: p}}
 			opener.warnAboutWaitLog(newPartitionState(m, pos, false), msg, nil)
@@ -364,11 +364,11 @@ func TestWaitLogWarningIsRepeatedDailyPerTopic(t *testing.T) {
 		warn("refunds", 0, "denied")
 		f.requireLogged("denied.* topic=orders", "slow.* topic=orders", "denied.* topic=refunds")
 
-		time.Sleep(24 * time.Hour)
+		time.Sleep(24*time.Hour - 1)
 		warn("returns", 0, "denied")
 		warn("orders", 0, "denied")
 		f.requireLogged("denied.* topic=returns")
-		time.Sleep(time.Second)
+		time.Sleep(1)
 		warn("orders", 0, "denied")
 		f.requireLogged("denied")
 	})

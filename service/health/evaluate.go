@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/protocol"
 )
 
@@ -78,7 +79,7 @@ func (s *snapshot) evaluateQuorum() {
 	awaited := slices.ContainsFunc(s.Brokers, func(b Broker) bool { return !b.Voter && s.lacksVote(b.ID) })
 	if members >= 3 && (len(voters) == 1 || len(voters) == 2) && !awaited && s.Cluster.Controller != 0 {
 		p := Problem{
-			Kind: FewVoters, Message: fmt.Sprintf("The cluster has %d brokers but only %s, so one failure can leave it without a controller.", members, plural(len(voters), "voter")),
+			Kind: FewVoters, Message: fmt.Sprintf("The cluster has %d brokers but only %s, so one failure can leave it without a controller.", members, textfmt.Plural(len(voters), "voter")),
 			Remedy: "Run `samsa voter add ID` until there are three voters.",
 		}
 		if command := s.missingResizeCommand(); command != "" {
@@ -159,7 +160,7 @@ func (s *snapshot) evaluateCoverage() {
 		names := formatList(failed, func(g Group) string { return formatGroup(g.Name) })
 		p := Problem{
 			Kind: Unchecked, Remedy: groupRemedy,
-			Message: fmt.Sprintf("%s could not be checked completely (%s): %s.", plural(len(failed), "group"), names, strings.TrimPrefix(failed[0].Error, "samsa: ")),
+			Message: fmt.Sprintf("%s could not be checked completely (%s): %s.", textfmt.Plural(len(failed), "group"), names, strings.TrimPrefix(failed[0].Error, "samsa: ")),
 		}
 		if len(failed) == 1 {
 			p.Group = failed[0].Name

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cluster"
 )
 
@@ -139,7 +140,7 @@ func (s *snapshot) evaluateRestores() {
 	}
 	if n := len(restoring); n > 0 {
 		p.Message = fmt.Sprintf("A restore has not finished, so clients cannot read or write %s: %s.",
-			plural(n, "topic"), formatList(restoring, func(t Topic) string { return t.Config.Name }))
+			textfmt.Plural(n, "topic"), formatList(restoring, func(t Topic) string { return t.Config.Name }))
 		s.add(p)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/partition/limits"
 )
 
@@ -95,7 +96,7 @@ func (s *snapshot) evaluateDisk(b Broker) {
 		}
 		s.add(Problem{Kind: DiskFull, Broker: b.ID, Message: message, Remedy: remedy})
 	case b.Status != nil && isDiskLow(b.Status):
-		s.add(Problem{Kind: DiskLow, Broker: b.ID, Message: fmt.Sprintf("The %s of broker %d has only %s free.", space, b.ID, formatBytes(b.Status.DiskFree)), Remedy: remedy})
+		s.add(Problem{Kind: DiskLow, Broker: b.ID, Message: fmt.Sprintf("The %s of broker %d has only %s free.", space, b.ID, textfmt.Size(b.Status.DiskFree)), Remedy: remedy})
 	}
 }
 
@@ -161,7 +162,7 @@ func (s *snapshot) evaluateDamage(b Broker) {
 		}
 	}
 	if n := len(p.Partitions); n > 0 {
-		p.Message = fmt.Sprintf("Broker %d has %s (%s): %s.", b.ID, plural(n, "damaged replica"), formatPartitions(p.Partitions), s.damage(b.ID, p.Partitions[0]))
+		p.Message = fmt.Sprintf("Broker %d has %s (%s): %s.", b.ID, textfmt.Plural(n, "damaged replica"), formatPartitions(p.Partitions), s.damage(b.ID, p.Partitions[0]))
 		s.add(p)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/share"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -98,7 +99,7 @@ func (s *snapshot) evaluateGroups() {
 		s.evaluateCronConflict(g)
 		s.evaluateStrandedLetters(g)
 		if g.DeadLetters > 0 {
-			count := plural(g.DeadLetters, "dead letter")
+			count := textfmt.Plural(g.DeadLetters, "dead letter")
 			if g.MoreDeadLetters {
 				count = "at least " + count
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 // A hold sums up the records that the brokers keep only for one group.
@@ -33,7 +34,7 @@ func (s *snapshot) evaluateHolds() {
 		s.add(Problem{
 			Kind: HeldRecords, Group: name, Partitions: h.partitions,
 			Message: fmt.Sprintf("Group %s has not handled %s of records in %s, which would otherwise be deleted by now.",
-				formatGroup(name), formatBytes(h.bytes), formatPartitions(h.partitions)),
+				formatGroup(name), textfmt.Size(h.bytes), formatPartitions(h.partitions)),
 			Remedy: fmt.Sprintf("Run its handlers until they have caught up. If it no longer reads the topic, `samsa group delete-offsets %[1]s %[2]s` "+
 				"frees the records. If the group is obsolete, `samsa group delete %[1]s` does.", shellWord(name), heldTopic(h.partitions)),
 		})

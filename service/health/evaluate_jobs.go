@@ -3,6 +3,8 @@ package health
 import (
 	"fmt"
 	"time"
+
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 // evaluateJobs reports jobs that are due and not delivered. A scheduler without members is healthy until
@@ -36,7 +38,7 @@ func (s *snapshot) evaluateJobs(j jobScheduler) {
 		p.Message = fmt.Sprintf("Jobs of topic %s have waited for %s, and their scheduler makes no progress.", topic, formatDuration(waited))
 		p.Remedy = s.remedyUnlessDiskFull(fmt.Sprintf("Find its process with `samsa group show %s`, and check the log and the clock there.", shellWord(g.Name)))
 	case summary.Failed > 0:
-		p.Message = fmt.Sprintf("Topic %s rejects %s, because its settings have changed.", topic, plural(int(summary.Failed), "job"))
+		p.Message = fmt.Sprintf("Topic %s rejects %s, because its settings have changed.", topic, textfmt.Plural(int(summary.Failed), "job"))
 		p.Remedy = "Undo the change with `samsa topic alter`, or cancel those jobs. They are retried at least hourly."
 	default:
 		return

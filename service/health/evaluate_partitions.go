@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/replica/connectivity"
 )
 
@@ -108,7 +109,7 @@ func (s *snapshot) isDamagedEverywhere(tp samsa.TopicPartition, p *Partition) bo
 
 func (s *snapshot) addPartitions(kind Kind, set partitionSet, trouble, remedy string) {
 	if n := len(set.partitions); n > 0 {
-		message := fmt.Sprintf("%s in %s: %s.", trouble, plural(n, "partition"), formatPartitions(set.partitions))
+		message := fmt.Sprintf("%s in %s: %s.", trouble, textfmt.Plural(n, "partition"), formatPartitions(set.partitions))
 		s.add(Problem{Kind: kind, Partitions: set.partitions, Message: message, Remedy: remedy})
 	}
 }
@@ -153,7 +154,7 @@ func (s *snapshot) evaluateSingleReplicas(single []samsa.TopicPartition) {
 	s.add(Problem{
 		Kind: SingleReplica, Partitions: single,
 		Message: fmt.Sprintf("The loss of one disk would lose records of %s with a single replica: %s.",
-			plural(len(topics), "topic"), formatList(topics, func(tp samsa.TopicPartition) string { return tp.Topic })),
+			textfmt.Plural(len(topics), "topic"), formatList(topics, func(tp samsa.TopicPartition) string { return tp.Topic })),
 		Remedy: fmt.Sprintf("Add replicas with `samsa resize %s -raise-replicas`.", formatBrokers(members)),
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 // isExpectedDenial reports whether err only marks the edge of an App's grants. That is no problem, and more
@@ -40,6 +41,6 @@ func (s *snapshot) evaluatePermissions() {
 		report(denying, fmt.Sprintf("The vote, disk, certificate and replicas of %s are unknown: %s.", nameBrokers(denying), s.broker(denying[0]).Error))
 	}
 	if len(hiding) > 0 {
-		report(hiding, fmt.Sprintf("The report omits %s that this client may not describe, on %s.", plural(hidden, "replica"), nameBrokers(hiding)))
+		report(hiding, fmt.Sprintf("The report omits %s that this client may not describe, on %s.", textfmt.Plural(hidden, "replica"), nameBrokers(hiding)))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/partition/topics"
 )
 
@@ -111,33 +112,15 @@ func formatCause(cause string) string {
 	return ": " + cause
 }
 
-// plural returns a count with its noun, such as "1 topic" or "2 topics".
-func plural(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return strconv.Itoa(n) + " " + noun
-}
-
 // formatDuration rounds d down to the largest unit of which it has at least two.
 func formatDuration(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
-		return plural(int(d/(24*time.Hour)), "day")
+		return textfmt.Plural(int(d/(24*time.Hour)), "day")
 	case d >= 2*time.Hour:
-		return plural(int(d/time.Hour), "hour")
+		return textfmt.Plural(int(d/time.Hour), "hour")
 	case d >= 2*time.Minute:
-		return plural(int(d/time.Minute), "minute")
+		return textfmt.Plural(int(d/time.Minute), "minute")
 	}
-	return plural(int(d/time.Second), "second")
-}
-
-func formatBytes(n int64) string {
-	if n >= 1<<30 {
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	}
-	if n > 0 && n < 100<<10 {
-		return fmt.Sprintf("%d bytes", n)
-	}
-	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+	return textfmt.Plural(int(d/time.Second), "second")
 }

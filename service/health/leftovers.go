@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/broker/leftover"
 	"github.com/samsalog/samsa/partition/topics"
 )
@@ -71,7 +72,7 @@ func (s *snapshot) evaluateLeftovers() {
 	describe := func(names []string, reason string) {
 		if len(names) > 0 {
 			all = append(all, names...)
-			clauses = append(clauses, fmt.Sprintf("%s %s (%s)", plural(len(names), "topic"), reason, formatList(names, func(name string) string { return name })))
+			clauses = append(clauses, fmt.Sprintf("%s %s (%s)", textfmt.Plural(len(names), "topic"), reason, formatList(names, func(name string) string { return name })))
 		}
 	}
 	describe(s.leftovers.occupied, "with jobs, dead letters or an open transaction")

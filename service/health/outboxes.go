@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cluster"
 )
 
@@ -50,7 +51,7 @@ func (s *snapshot) evaluateOutboxes() {
 		s.add(Problem{
 			Kind: StalledOutbox,
 			Message: fmt.Sprintf("Outbox %s has %s, and the oldest has waited for %s.",
-				formatGroup(o.Name), plural(int(o.Rows), "unpublished row"), formatDuration(o.Age)),
+				formatGroup(o.Name), textfmt.Plural(int(o.Rows), "unpublished row"), formatDuration(o.Age)),
 			Remedy: "Fix the error in the log of its relay. If it has none, as after a rename, " +
 				"run an outbox with that Name until its backlog is zero.",
 		})

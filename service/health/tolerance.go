@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 // A limit is the smallest margin that has been found so far, with its reason.
@@ -33,9 +34,9 @@ func (s *snapshot) tolerance() Tolerance {
 	if voters := len(s.Cluster.Voters); voters > 0 { // Apache Kafka does not report its voters
 		votes, majority := countFunc(s.Cluster.Voters, s.hasWorkingVote), voters/2+1
 		brokers.lower(votes-majority, func() string {
-			return fmt.Sprintf("The quorum has %d of %s working, and needs %d.", votes, plural(voters, "vote"), majority)
+			return fmt.Sprintf("The quorum has %d of %s working, and needs %d.", votes, textfmt.Plural(voters, "vote"), majority)
 		})
-		disks.lower(votes-1, func() string { return fmt.Sprintf("The metadata is on %s.", plural(votes, "working voter")) })
+		disks.lower(votes-1, func() string { return fmt.Sprintf("The metadata is on %s.", textfmt.Plural(votes, "working voter")) })
 	}
 	links := s.linkGraph()
 	for i := range s.Topics {
@@ -45,7 +46,7 @@ func (s *snapshot) tolerance() Tolerance {
 			tp := samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID}
 			inSync := countFunc(p.ISR, func(id samsa.BrokerID) bool { return s.isDependable(id) && s.damage(id, tp) == "" })
 			describe := func() string {
-				return fmt.Sprintf("Partition %s has %s in sync", formatPartition(tp), plural(inSync, "working replica"))
+				return fmt.Sprintf("Partition %s has %s in sync", formatPartition(tp), textfmt.Plural(inSync, "working replica"))
 			}
 			brokers.lower(inSync-p.MinISR, func() string { return fmt.Sprintf("%s, and writes need %d.", describe(), p.MinISR) })
 			disks.lower(inSync-1, func() string { return describe() + "." })

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 const (
@@ -37,7 +37,7 @@ func (s *Subscriber) claimInstanceID(ctx context.Context, topic string) (id stri
 	defer s.mu.Unlock()
 	for n := 0; id == "" || s.instanceIDsInUse[id]; n++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%d", base, topic, n))
-		id = fmt.Sprintf("%s-%x", strings.ToValidUTF8(base[:min(len(base), maxNameBytes-17)], ""), sum[:8])
+		id = fmt.Sprintf("%s-%x", textfmt.Truncate(base, maxNameBytes-17), sum[:8])
 	}
 	if !s.instanceIDsInUse[base] && !slices.ContainsFunc(info.Members, func(m samsa.MemberInfo) bool { return m.InstanceID == id }) {
 		id = base

@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/deadlines"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/sleep"
 )
 
@@ -149,19 +149,12 @@ func (n *node) atConnLimit() bool {
 
 // A rateLimitedLog logs errors on incoming connections, at most once per second.
 type rateLimitedLog struct {
-	logger *slog.Logger
-
-	mu                 sync.Mutex
-	lastLogged         time.Time
-	errorsSinceLastLog int // errors since the last log message
+	logger  *slog.Logger
+	limiter loglimit.Limiter
 }
 
 func (l *rateLimitedLog) warn(event string, remote net.Addr, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.errorsSinceLastLog++
-	if now := time.Now(); now.Sub(l.lastLogged) >= time.Second {
-		l.logger.Warn(event, "remote", remote, "error", err, "count", l.errorsSinceLastLog)
-		l.lastLogged, l.errorsSinceLastLog = now, 0
+	if suppressed, ok := l.limiter.Count(time.Second); ok {
+		l.logger.Warn(event, "remote", remote, "error", err, "count", suppressed+1)
 	}
 }

@@ -3,8 +3,9 @@ package callback
 import (
 	"errors"
 	"log/slog"
-	"sync"
 	"time"
+
+	"github.com/samsalog/samsa/internal/base/loglimit"
 )
 
 // A Reporter logs the panics of callbacks that have no caller to return an error to. It logs at
@@ -12,22 +13,13 @@ import (
 type Reporter struct {
 	Logger *slog.Logger
 
-	mu       sync.Mutex
-	loggedAt time.Time
-	unlogged int
+	limiter loglimit.Limiter
 }
 
 // Report logs a recovered panic.
 func (r *Reporter) Report(err error) {
-	r.mu.Lock()
-	r.unlogged++
-	count, due := r.unlogged, time.Since(r.loggedAt) >= time.Minute
-	if due {
-		r.loggedAt, r.unlogged = time.Now(), 0
-	}
-	r.mu.Unlock()
-	if due {
-		r.Logger.Error("callback panicked", "error", err, "count", count,
+	if suppressed, ok := r.limiter.Count(time.Minute); ok {
+		r.Logger.Error("callback panicked", "error", err, "count", suppressed+1,
 			"remedy", "fix the function at the line that the error names")
 	}
 }

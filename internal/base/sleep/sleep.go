@@ -11,7 +11,7 @@ func For(ctx context.Context, d time.Duration) bool { return UntilEvent(ctx, nil
 
 // UntilEvent waits for a receive from event, but at most for d. It returns false if ctx ends first.
 func UntilEvent(ctx context.Context, event <-chan struct{}, d time.Duration) bool {
-	if d <= 0 { // in virtual time, a timer that has already expired can crash the race detector of Go 1.26
+	if d <= 0 { // with a timer that has already expired, the result for a canceled ctx would be random
 		return ctx.Err() == nil
 	}
 	select {

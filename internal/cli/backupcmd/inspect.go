@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/backup"
 )
@@ -55,7 +56,7 @@ func (p Program) list(ctx context.Context, con *cli.Console, store backup.Store,
 		default:
 			points = append(points, point)
 		}
-		con.ShowProgress("read %s", cli.Plural(len(points), "point"))
+		con.ShowProgress("read %s", textfmt.Plural(len(points), "point"))
 	}
 	if len(points)+len(damage) == 0 {
 		return emptyArchiveError(store)
@@ -65,7 +66,7 @@ func (p Program) list(ctx context.Context, con *cli.Console, store backup.Store,
 		if p.Partial {
 			state = "partial"
 		}
-		return []any{p.Number, formatTime(p.Time), formatAge(p.Time), state, p.Topics, p.Groups, p.Records, cli.FormatSize(p.Bytes), p.Cluster}
+		return []any{p.Number, formatTime(p.Time), formatAge(p.Time), state, p.Topics, p.Groups, p.Records, textfmt.Size(p.Bytes), p.Cluster}
 	})
 	if more && con.CanClearScreen {
 		con.PrintInfo("-all also lists the older points")
@@ -139,7 +140,7 @@ func printVerification(con *cli.Console, v backup.Verification, deep bool) error
 		if n := len(out.Damage) - maxListedDamage; n > 0 {
 			row(fmt.Sprintf("and %d more; -json lists all", n))
 		}
-		checked := fmt.Sprintf("checked %s with %s of data", cli.Plural(v.Points, "point"), cli.FormatSize(v.Bytes))
+		checked := fmt.Sprintf("checked %s with %s of data", textfmt.Plural(v.Points, "point"), textfmt.Size(v.Bytes))
 		if !deep {
 			checked += "; -deep also reads the data"
 		}
@@ -166,13 +167,13 @@ func (p Program) verdict(ctx context.Context, store backup.Store, archive string
 	if v.Usable.Number != 0 {
 		lines = []string{
 			"the newest point cannot be restored in full, which leaves two choices",
-			fmt.Sprintf("%s -point %d  restores the newest usable point, which has %s", restore, v.Usable.Number, cli.Plural(int(v.Usable.Records), "record")),
+			fmt.Sprintf("%s -point %d  restores the newest usable point, which has %s", restore, v.Usable.Number, textfmt.Plural(int(v.Usable.Records), "record")),
 		}
 	}
 	partial := restore + " -partial  restores all that is intact"
 	for point, err := range backup.Points(ctx, store) { // v.Newest omits the points that follow a damaged one
 		if err == nil {
-			partial += fmt.Sprintf(" of point %d, which had %s", point.Number, cli.Plural(int(point.Records), "record"))
+			partial += fmt.Sprintf(" of point %d, which had %s", point.Number, textfmt.Plural(int(point.Records), "record"))
 		}
 		if !errors.Is(err, backup.ErrDamaged) {
 			break

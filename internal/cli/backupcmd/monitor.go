@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/sleep"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/backup"
 )
@@ -27,9 +28,9 @@ func (m *monitor) progress(p backup.Progress) {
 	defer m.mu.Unlock()
 	m.lastProgress = time.Now()
 	if p.TotalBytes > 0 {
-		m.con.ReportProgress("%s %s of %s", phaseNames[p.Phase], cli.FormatSize(p.Bytes), cli.FormatSize(p.TotalBytes))
+		m.con.ReportProgress("%s %s of %s", phaseNames[p.Phase], textfmt.Size(p.Bytes), textfmt.Size(p.TotalBytes))
 	} else {
-		m.con.ReportProgress("%s %s", phaseNames[p.Phase], cli.FormatSize(p.Bytes))
+		m.con.ReportProgress("%s %s", phaseNames[p.Phase], textfmt.Size(p.Bytes))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/partition/topics"
 	"github.com/samsalog/samsa/service/backup"
@@ -146,10 +147,10 @@ func (r *restore) printReport(con *cli.Console, report backup.Report) error {
 	err := con.PrintJSONOrTable(out, func(row func(...any)) {
 		row("TOPIC", "RECORDS", "SIZE", "NOTE")
 		for _, t := range report.Topics {
-			row(t.Name, t.Records, cli.FormatSize(t.Bytes), describeChanges(t))
+			row(t.Name, t.Records, textfmt.Size(t.Bytes), describeChanges(t))
 		}
 		row()
-		row(fmt.Sprintf("Restored %s and %s from %s.", cli.Plural(len(report.Topics), "topic"), cli.Plural(len(report.Groups), "group"), describePoint(report.Point)))
+		row(fmt.Sprintf("Restored %s and %s from %s.", textfmt.Plural(len(report.Topics), "topic"), textfmt.Plural(len(report.Groups), "group"), describePoint(report.Point)))
 		if report.ACLs {
 			row("The ACLs, the super users and their enforcement are those of the archive.")
 		}

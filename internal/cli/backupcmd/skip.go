@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/backup"
 )
@@ -39,7 +40,7 @@ func DefineSkipFlags(f cli.Flags) func(ctx context.Context, con *cli.Console, co
 			if len(result.Topics) == 0 {
 				return errors.New("the cluster has no topics, so there is nothing to skip; check -dir or -addr")
 			}
-			change := fmt.Sprintf("%d offsets in every partition of %s", gap, cli.Plural(len(result.Topics), "topic"))
+			change := fmt.Sprintf("%d offsets in every partition of %s", gap, textfmt.Plural(len(result.Topics), "topic"))
 			if err := confirm("if you have an archive, restore it instead, because it may have newer records. Skip %s for good", change); err != nil {
 				return err
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/backup"
 )
@@ -82,7 +83,7 @@ func printNewestPoint(con *cli.Console, store backup.Store, point backup.Point) 
 		return con.PrintResult(point, "the cluster has nothing to back up")
 	}
 	return con.PrintResult(point, "%s is up to date: %s, with %s, %s and %s", store, describePoint(point),
-		cli.Plural(point.Topics, "topic"), cli.Plural(point.Groups, "group"), cli.FormatSize(point.Bytes))
+		textfmt.Plural(point.Topics, "topic"), textfmt.Plural(point.Groups, "group"), textfmt.Size(point.Bytes))
 }
 
 func defineWriterFlags(f cli.Flags) *backup.Config {

@@ -19,7 +19,7 @@ import (
 // pathsAllowedToDoIO lists the packages and files in the protocol directories that may do I/O, read
 // the clock or use concurrency. All others must be pure, except for test support packages.
 var pathsAllowedToDoIO = []string{
-	"internal/base/busy", "internal/base/chans", "internal/base/fetchbudget", "internal/base/idle", "internal/base/osfile", "internal/base/parallel", "internal/base/sleep", "internal/base/sysmem", "internal/base/wallclock", // so that pure code cannot import them
+	"internal/base/busy", "internal/base/chans", "internal/base/fetchbudget", "internal/base/idle", "internal/base/loglimit", "internal/base/osfile", "internal/base/parallel", "internal/base/sleep", "internal/base/sysmem", "internal/base/wallclock", // so that pure code cannot import them
 	"partition/produce", "replica/node", "replica/datadir", "replica/internal/local", "replica/internal/roles", "replica/quorum", "group/consume",
 	"partition/multiproduce", "partition/keyhistory/tracker.go", "partition/limits/meter.go",
 	"partition/acl/host.go", "partition/acl/tree.go", "group/deploy/change.go", // for types of net/netip and log/slog

@@ -88,7 +88,7 @@ func readSession(f *fixture) {
 }
 
 func queryLeader(f *fixture) {
-	call(f, protocol.LeaderInfo, protocol.InfoRequest{InfoRequest: partition.InfoRequest{ID: f.id}, Confirm: true})
+	call(f, protocol.PartitionInfo, partition.InfoRequest{ID: f.id, Confirm: true})
 	f.expect(call(f, protocol.FindTime, partition.FindTimeRequest{ID: f.table}).Found)
 	f.expect(call(f, protocol.FindMaxTime, partition.FindMaxTimeRequest{ID: f.table}).Found)
 	f.expect(call(f, protocol.LookUpKeys, keylookup.Request{ID: f.table, Keys: [][]byte{[]byte("key")}}).Records[0])
@@ -207,9 +207,9 @@ func abortTransaction(f *fixture) {
 	tx := f.beginTransaction(f.newName(), f.queue)
 	participant := txn.Participant{Partition: f.queue}
 	f.expect(call(f, protocol.ListTransactions, txn.ListRequest{Name: tx.name}).Transactions)
-	f.expect(call(f, protocol.ResolveTransaction, txn.OrphanRequest{
-		ResolveRequest: txn.ResolveRequest{ProducerID: tx.producer.ID, Participant: participant},
-		MayBeUnjoined:  true, Name: tx.name, Epoch: tx.producer.Epoch,
+	f.expect(call(f, protocol.ResolveTransaction, txn.ResolveRequest{
+		ProducerID: tx.producer.ID, Participant: participant,
+		MayBeUnjoined: true, Name: tx.name, Epoch: tx.producer.Epoch,
 	}).Owed)
 	f.expect(!call(f, protocol.CheckVerdict, txn.VerdictRequest{Producer: tx.producer}).Committing)
 	state, _ := f.router.View.State(f.queue)

@@ -10,9 +10,8 @@ import (
 
 // RunOnOneThread runs the tests of a package that mostly uses virtual time. Call it from TestMain.
 // Brokers in virtual time keep waking each other, and doing that across threads takes a third of the
-// CPU time. The race detector needs no second thread to find a race, and that of Go 1.26 can crash if
-// two threads fire timers of one bubble. Full runs, benchmarks and fuzzing still use all cores, and
-// so does a run that sets GOMAXPROCS.
+// CPU time. The race detector needs no second thread to find a race. Full runs, benchmarks and
+// fuzzing still use all cores, and so does a run that sets GOMAXPROCS.
 func RunOnOneThread(m interface{ Run() int }) {
 	if isSampled() && !hasFlag("-test.bench") && !hasFlag("-test.fuzz") && os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(1)

@@ -165,7 +165,7 @@ var changeReverts = []overlay.Bug{
 	{Name: "changes: a process ignores the rename of its handler", Rules: changeRules, Flags: searchChanges,
 		Edits: overlay.Replace("service/internal/handover/change.go", `err != nil || successor != ""`, "err != nil")},
 	{Name: "changes: other clients do not see a pause", Rules: changeRules, Flags: searchChanges,
-		Edits: overlay.Replace("service/handle/handover.go", "guard.StorePause(ctx, err)", "")},
+		Edits: overlay.Replace("service/handle/handover.go", "guard.StorePause(ctx, cause)", "")},
 	{Name: "changes: a rename copies retired commits", Rules: changeRules, Flags: searchChanges,
 		Edits: overlay.Replace("service/internal/rename/move.go", "change.Progress = deploy.Elsewhere", "")},
 	{Name: "changes: a process gets the remedy of a handler", Rules: changeRules, Flags: searchChanges,

@@ -31,14 +31,11 @@ type databaseKey struct {
 	db  *sql.DB
 }
 
-var databases sync.Map // of *database by databaseKey, until the App's client is closed
+type databases struct{ sync.Map } // of *database by databaseKey
 
 func databaseOf(app *service.App, db *sql.DB) *database {
-	key := databaseKey{app, db}
-	d, loaded := databases.LoadOrStore(key, &database{db: db, writer: make(chan struct{}, 1)})
-	if !loaded {
-		context.AfterFunc(routerOf(app.Client()).Context(), func() { databases.Delete(key) })
-	}
+	all := routerOf(app.Client()).Value[databases]()
+	d, _ := all.LoadOrStore(databaseKey{app, db}, &database{db: db, writer: make(chan struct{}, 1)})
 	return d.(*database)
 }
 

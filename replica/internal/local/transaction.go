@@ -176,10 +176,10 @@ func (c *Replica) OverdueTransactions(now time.Time) []log.ProducerTransaction {
 }
 
 // OrphanRequest returns the question about an overdue transaction. It may be called from any goroutine.
-func (c *Replica) OrphanRequest(now time.Time, t log.ProducerTransaction) txn.OrphanRequest {
-	req := txn.OrphanRequest{
-		ResolveRequest: txn.ResolveRequest{ProducerID: t.ProducerID, Participant: txn.Participant{Partition: c.ID}},
-		MayBeUnjoined:  true, Epoch: t.ProducerEpoch, AgeMs: now.Sub(t.Opened).Abs().Milliseconds(),
+func (c *Replica) OrphanRequest(now time.Time, t log.ProducerTransaction) txn.ResolveRequest {
+	req := txn.ResolveRequest{
+		ProducerID: t.ProducerID, Participant: txn.Participant{Partition: c.ID},
+		MayBeUnjoined: true, Epoch: t.ProducerEpoch, AgeMs: now.Sub(t.Opened).Abs().Milliseconds(),
 	}
 	if o, ok := c.transactions.openers.Load(t.ProducerID); ok {
 		req.Name = o.(opener).name

@@ -383,7 +383,7 @@ func (t *transactor) end(x *transaction, commit bool) {
 	}
 	x.commitRequested, x.fenced = commit, olderIdentity(s.Identity, w.transactions.newestIdentity[t.name])
 	req := txn.EndRequest{Name: t.name, Producer: s.Identity, Commit: commit, Bump: t.protocol != kafkaV1, AwaitMarkers: t.protocol == samsaV2}
-	req.UntilReadable, req.Unjoined = req.AwaitMarkers, new(slices.Clone(x.written))
+	req.UntilReadable, req.Unjoined = req.AwaitMarkers, slices.Clone(x.written)
 	t.call(req, func(response any) {
 		resp := response.(txn.EndResponse)
 		w.checker.onEndResponse(x, req, resp)

@@ -80,7 +80,7 @@ func (t *coordinatorTerm) end() {
 
 func coordinatorError(message any, code partition.Code) any {
 	switch message.(type) {
-	case txn.OrphanRequest:
+	case txn.ResolveRequest:
 		return txn.ResolveResponse{Code: code}
 	case txn.HoldRequest:
 		return txn.HoldResponse{Code: code}
@@ -178,7 +178,7 @@ func (t *coordinatorTerm) handleRequest(name string, message any, respond func(a
 	t.requests = append(t.requests, &coordinatorRequest{message, respond})
 	t.updateMembers()
 	switch r := message.(type) {
-	case txn.OrphanRequest:
+	case txn.ResolveRequest:
 		t.transactions.Resolve(t.c.now(), token, r)
 	case txn.HoldRequest:
 		t.transactions.Hold(t.c.now(), token, r)

@@ -110,7 +110,7 @@ func (o *markerOutage) transact(id partition.ID, how ending) bool {
 	}
 	x.commitRequested = how != ownerAborts && !x.session.unsettled
 	req := txn.EndRequest{
-		Name: o.name, Producer: x.session.Identity, Commit: x.commitRequested, Bump: true, AwaitMarkers: true, UntilReadable: true, Unjoined: &x.written,
+		Name: o.name, Producer: x.session.Identity, Commit: x.commitRequested, Bump: true, AwaitMarkers: true, UntilReadable: true, Unjoined: x.written,
 	}
 	resp, ok := o.request(req).(txn.EndResponse)
 	if !ok {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/offsets/handlercommit"
-	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 // Position returns the position to commit. Its offset is -1, and there is nothing to commit, if the
@@ -58,7 +57,7 @@ const maxListedJobs = handlercommit.MaxBytes
 // For the sake of members that do not know the wait log, the offset does not pass the ordered jobs,
 // and the metadata lists them if they fit.
 func (w *Window) encodeWithJobs(s handlercommit.State) (offset samsa.Offset, metadata string, ok bool) {
-	s.Checkpoint = backlog.StoredCheckpoint(w.waitLog.index.Checkpoint())
+	s.Checkpoint = new(w.waitLog.index.Checkpoint())
 	n, jobs := w.waitLog.index.Ordered()
 	listing := s
 	listing.Unfinished = nil

@@ -25,5 +25,5 @@ func RetargetCommit(pos samsa.Position, from, to [16]byte) string {
 		return pos.Metadata
 	}
 	c.Log = backlog.Fingerprint(to)
-	return handlercommit.ReplaceCheckpoint(pos.Metadata, backlog.StoredCheckpoint(*c))
+	return handlercommit.ReplaceCheckpoint(pos.Metadata, c)
 }

@@ -101,7 +101,7 @@ func (t *Transfer) Position(d Destination) samsa.Position {
 		c.Scheduled, c.NextDue = len(t.census.Jobs()), t.census.NextDue()
 	}
 	s = translateState(s, d.InCopy)
-	s.Checkpoint = backlog.StoredCheckpoint(c)
+	s.Checkpoint = new(c)
 	if pos.Offset = d.InCopy(pos.Offset); !s.OmitsJobs {
 		pos.Offset = s.FirstUnfinishedOffset()
 	}

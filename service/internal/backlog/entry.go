@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/handlercommit"
 )
 
-// An Owner identifies one assignment of a partition to a member. It is random, and never 0.
-type Owner uint64
+// An Owner identifies one assignment of a partition to a member.
+type Owner = handlercommit.Owner
 
 // An ID identifies a job in its wait log.
 type ID struct {

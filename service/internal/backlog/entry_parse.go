@@ -1,9 +1,8 @@
 package backlog
 
 import (
-	"strings"
-
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 // maxErrorBytes limits the error in a state entry. An outage writes one for each attempt of each job.
@@ -13,7 +12,7 @@ const maxErrorBytes = 400
 // two numbers before it.
 func WithError(entry samsa.Record, text string) samsa.Record {
 	if text != "" {
-		entry.Value = appendBytes(entry.Value, []byte(strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "")))
+		entry.Value = appendBytes(entry.Value, []byte(textfmt.Truncate(text, maxErrorBytes)))
 	}
 	return entry
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 const (
@@ -42,7 +44,7 @@ func shorten(text string) string {
 	if len(text) <= maxLabelPartBytes {
 		return text
 	}
-	return fmt.Sprintf("%s~%08x", strings.ToValidUTF8(text[:maxLabelPartBytes-9], ""), crc32.ChecksumIEEE([]byte(text)))
+	return fmt.Sprintf("%s~%08x", textfmt.Truncate(text, maxLabelPartBytes-9), crc32.ChecksumIEEE([]byte(text)))
 }
 
 // CronConflict returns the sorted definitions of a job if several have been running for CronConflictAfter, and

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 // maxErrorBytes keeps a report within group.MaxDiagnostics, even if every byte needs an escape.
@@ -85,7 +86,7 @@ func truncate(text string) string {
 	if len(text) <= maxErrorBytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:maxErrorBytes], "") + "…"
+	return textfmt.Truncate(text, maxErrorBytes) + "…"
 }
 
 // Parse is the inverse of [Report.Encode]. It returns the zero value for any other text.

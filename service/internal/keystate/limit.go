@@ -34,29 +34,29 @@ type part struct {
 	changed func() // the client's total has changed
 }
 
-// parts has the parts of each client. Its slices are immutable.
-var parts = struct {
-	mu       sync.RWMutex
-	byClient map[*samsa.Client][]*part
-}{byClient: make(map[*samsa.Client][]*part)}
+// parts has the parts of one client.
+type parts struct {
+	mu  sync.RWMutex
+	all []*part // replaced on each change
+}
 
 func partsOf(client *samsa.Client) []*part {
-	parts.mu.RLock()
-	defer parts.mu.RUnlock()
-	return parts.byClient[client]
+	registry := unexported.Router(client).Value[parts]()
+	registry.mu.RLock()
+	defer registry.mu.RUnlock()
+	return registry.all
 }
 
 func register(client *samsa.Client, p *part) (unregister func()) {
-	parts.mu.Lock()
-	defer parts.mu.Unlock()
-	parts.byClient[client] = append(slices.Clip(parts.byClient[client]), p)
+	registry := unexported.Router(client).Value[parts]()
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
+	registry.all = append(slices.Clip(registry.all), p)
 	return func() {
-		parts.mu.Lock()
-		rest := slices.DeleteFunc(slices.Clone(parts.byClient[client]), func(other *part) bool { return other == p })
-		if parts.byClient[client] = rest; len(rest) == 0 {
-			delete(parts.byClient, client)
-		}
-		parts.mu.Unlock()
+		registry.mu.Lock()
+		rest := slices.DeleteFunc(slices.Clone(registry.all), func(other *part) bool { return other == p })
+		registry.all = rest
+		registry.mu.Unlock()
 		for _, other := range rest {
 			other.changed()
 		}

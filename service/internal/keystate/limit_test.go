@@ -23,7 +23,7 @@ func loadKeys(t *testing.T, cache *Cache, keys int) *Store {
 
 func TestLimitCountsThePartitionsThatAMemberCouldInherit(t *testing.T) {
 	cache := NewCache(noValues)
-	l := NewLimit(new(samsa.Client), cache, "a", 6, 30)
+	l := NewLimit(newClient(t), cache, "a", 6, 30)
 	first, second := loadKeys(t, cache, 5), loadKeys(t, cache, 4)
 	require.NoError(t, l.Admit())
 	second.Put("new", Version{}, &samsa.Record{Value: []byte("1"), Offset: -1})
@@ -38,7 +38,7 @@ func TestLimitCountsThePartitionsThatAMemberCouldInherit(t *testing.T) {
 
 func TestLimitRespectsSmallerMembers(t *testing.T) {
 	cache := NewCache(noValues)
-	l := NewLimit(new(samsa.Client), cache, "a", 1, -1)
+	l := NewLimit(newClient(t), cache, "a", 1, -1)
 	loadKeys(t, cache, 5)
 	l.SetPeers([]diagnostics.KeyUsage{{}, {Keys: 1, Used: 4, Max: 9}})
 	require.NoError(t, l.Admit())
@@ -48,7 +48,7 @@ func TestLimitRespectsSmallerMembers(t *testing.T) {
 }
 
 func TestLimitCoversAllStatesAndTablesOfAClient(t *testing.T) {
-	client, caches := new(samsa.Client), []*Cache{NewCache(noValues), NewCache(noValues)}
+	client, caches := newClient(t), []*Cache{NewCache(noValues), NewCache(noValues)}
 	active, idle := NewLimit(client, caches[0], "a", 1, 10), NewLimit(client, caches[1], "b", 1, 10)
 	polls, reports := 0, 0
 	stops := []func(){active.Register(func() {}, func() {}), idle.Register(func() { polls++ }, func() { reports++ })}
@@ -67,11 +67,11 @@ func TestLimitCoversAllStatesAndTablesOfAClient(t *testing.T) {
 	for _, stop := range stops {
 		stop()
 	}
-	require.NotContains(t, parts.byClient, client)
+	require.Empty(t, partsOf(client))
 }
 
 func TestDefaultLimitCoversOtherClientsOfTheProcess(t *testing.T) {
-	l := NewLimit(new(samsa.Client), NewCache(noValues), "a", 1, 0)
+	l := NewLimit(newClient(t), NewCache(noValues), "a", 1, 0)
 	before := l.Report().Used
 	other := loadKeys(t, NewCache(noValues), 3)
 	require.Equal(t, before+3, l.Report().Used)
@@ -89,7 +89,7 @@ func TestStoreShrinksItsIndexAfterDeletions(t *testing.T) {
 }
 
 func TestDefaultLimitWithIndexAppliesOnlyToAStateWithATable(t *testing.T) {
-	client := new(samsa.Client)
+	client := newClient(t)
 	newLimit := func(state string, keys int64, maxKeys int) *Limit {
 		cache := NewCache(noValues)
 		t.Cleanup(cache.newIndexedStore(0, keys).Close)
@@ -113,4 +113,11 @@ func TestDefaultLimitWithIndexAppliesOnlyToAStateWithATable(t *testing.T) {
 
 	large.SetPeers([]diagnostics.KeyUsage{{Max: 1000}}) // a member of an earlier release, which would load all keys
 	require.ErrorIs(t, large.Admit(), samsa.ErrLimitExceeded)
+}
+
+func newClient(t *testing.T) *samsa.Client {
+	broker, err := samsa.Open(t.Context(), samsa.Config{InMemory: true})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, broker.Close()) })
+	return broker.Client()
 }

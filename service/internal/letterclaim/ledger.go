@@ -25,18 +25,13 @@ type ledger struct {
 	summary summary
 }
 
-// A ledgerKey includes the client, because another one may not be allowed to read the topic.
-type ledgerKey struct {
-	client *samsa.Client
-	group  string
-}
-
-var ledgers sync.Map // from ledgerKey to *ledger
+// ledgers has a *ledger for each group. Clients do not share them, because one may not be allowed to read the topic.
+type ledgers struct{ sync.Map }
 
 func ledgerOf(client *samsa.Client, group string) *ledger {
 	router := unexported.Router(client)
-	key := ledgerKey{client, group}
-	l, existed := ledgers.LoadOrStore(key, &ledger{
+	all := router.Value[ledgers]()
+	l, existed := all.LoadOrStore(group, &ledger{
 		lock: make(chan struct{}, 1),
 		tail: logread.Tail{Router: router, Topic: topics.DeadLetterTopic(group), Latest: true},
 	})
@@ -44,7 +39,7 @@ func ledgerOf(client *samsa.Client, group string) *ledger {
 		ctx, cancel := context.WithTimeout(router.Context(), ledgerLifetime)
 		context.AfterFunc(ctx, func() {
 			cancel()
-			ledgers.Delete(key)
+			all.Delete(group)
 		})
 	}
 	return l.(*ledger)

@@ -42,8 +42,8 @@ func (l *link) Call(ctx context.Context, to transport.Addr, req transport.Frame)
 	case req.Kind == protocol.Metadata.Kind && l.losesMetadata.Load(), req.Kind == protocol.Read.Kind && l.losesFetches.Load():
 		<-ctx.Done()
 		return transport.Frame{}, ctx.Err()
-	case req.Kind == protocol.LeaderInfo.Kind:
-		if info, _ := protocol.LeaderInfo.DecodeRequest(req.Head); info.Confirm {
+	case req.Kind == protocol.PartitionInfo.Kind:
+		if info, _ := protocol.PartitionInfo.DecodeRequest(req.Head); info.Confirm {
 			l.confirmations.Add(1)
 		}
 	case req.Kind == protocol.Read.Kind && l.hidesRemoved.Load():

@@ -12,6 +12,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/base/loglimit"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
@@ -53,66 +55,48 @@ type Reporter struct {
 	Group     string
 	Stateless bool
 
-	erredAt, warnedAt time.Time // guarded by paused.mu
+	errorLog, warningLog loglimit.Limiter
 }
 
-// paused holds the cause for each reporter that has one.
-var paused = struct {
-	mu     sync.Mutex
-	causes map[*Reporter]string
-}{causes: make(map[*Reporter]string)}
+// causes has the text of the cause for each *Reporter of a client that has one.
+type causes struct{ sync.Map }
+
+func causesOf(client *samsa.Client) *causes { return unexported.Router(client).Value[causes]() }
 
 // Publish shows a cause to health checks, until the next call or [Reporter.Clear].
-func (r *Reporter) Publish(cause error) {
-	text := cause.Error()
-	paused.mu.Lock()
-	defer paused.mu.Unlock()
-	paused.causes[r] = text
-}
+func (r *Reporter) Publish(cause error) { causesOf(r.Client).Store(r, cause.Error()) }
 
 // Report publishes a cause that an operator must fix, and logs it with a rate limit.
 func (r *Reporter) Report(cause error) {
-	if r.Publish(cause); r.mayLog(&r.erredAt) {
+	r.Publish(cause)
+	if r.errorLog.Allow(logInterval) {
 		r.Logger.Error("handlers are paused", "group", r.Group, "error", cause, "remedy", "fix the cause; the handlers then continue by themselves")
 	}
 }
 
 // Warn is like [Reporter.Report] for a cause that may pass by itself.
 func (r *Reporter) Warn(cause error) {
-	if r.Publish(cause); r.mayLog(&r.warnedAt) {
+	r.Publish(cause)
+	if r.warningLog.Allow(logInterval) {
 		r.Logger.Warn("handlers are paused", "group", r.Group, "error", cause)
 	}
 }
 
-func (r *Reporter) mayLog(last *time.Time) bool {
-	paused.mu.Lock()
-	defer paused.mu.Unlock()
-	if time.Since(*last) < logInterval {
-		return false
-	}
-	*last = time.Now()
-	return true
-}
-
 // Clear withdraws the cause, if there is one. The part must call it before it returns.
 func (r *Reporter) Clear() {
-	paused.mu.Lock()
-	defer paused.mu.Unlock()
-	delete(paused.causes, r)
-	r.erredAt, r.warnedAt = time.Time{}, time.Time{}
+	causesOf(r.Client).Delete(r)
+	r.errorLog.Reset()
+	r.warningLog.Reset()
 }
 
 // Reports returns the pauses of a client's parts, by group.
 func Reports(client *samsa.Client) map[string]diagnostics.Report {
-	paused.mu.Lock()
-	defer paused.mu.Unlock()
 	all := make(map[string]diagnostics.Report)
-	for r, cause := range paused.causes {
-		if r.Client == client {
-			report := all[r.Group]
-			report.Merge(diagnostics.Report{Paused: cause, Stateless: r.Stateless})
-			all[r.Group] = report
-		}
+	for key, cause := range causesOf(client).Range {
+		r, _ := key.(*Reporter)
+		report := all[r.Group]
+		report.Merge(diagnostics.Report{Paused: cause.(string), Stateless: r.Stateless})
+		all[r.Group] = report
 	}
 	return all
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/internal/cluster"
@@ -79,7 +80,7 @@ func (c *candidate) run() {
 	if s.joinDelay > 0 {
 		sleep.For(s.ctx, s.joinDelay)
 	}
-	var warnedAt time.Time
+	var warning loglimit.Limiter
 	for {
 		_, changed := s.router.View.Changed()
 		if s.retire(c) {
@@ -96,7 +97,7 @@ func (c *candidate) run() {
 		}
 		acls := s.router.Image().ACLsChangedAt
 		if err := c.join(ids); s.ctx.Err() == nil && !errors.Is(err, errTopicsChanged) {
-			c.backOff(err, acls, &warnedAt)
+			c.backOff(err, acls, &warning)
 		}
 	}
 }
@@ -120,7 +121,7 @@ func (c *candidate) logDenial(err error) {
 
 // backOff reports a failure if it persists, and waits before the next attempt. After a denial, the wait ends
 // once the ACLs differ from the version that the attempt has begun with.
-func (c *candidate) backOff(err error, acls samsa.Offset, warnedAt *time.Time) {
+func (c *candidate) backOff(err error, acls samsa.Offset, warning *loglimit.Limiter) {
 	c.lastErr.Store(&err)
 	c.postCredit.Store(0)
 	c.failures++
@@ -134,8 +135,7 @@ func (c *candidate) backOff(err error, acls samsa.Offset, warnedAt *time.Time) {
 		c.deliveryFailures = 0 // a pause would keep the partition from the candidates that may deliver
 		c.logDenial(err)
 	case errors.Is(err, samsa.ErrClosed): // the client is shutting down
-	case max(c.failures, c.deliveryFailures) > 1 && time.Since(*warnedAt) >= warningInterval:
-		*warnedAt = time.Now()
+	case max(c.failures, c.deliveryFailures) > 1 && warning.Allow(warningInterval):
 		c.logger.Warn("job scheduler keeps failing", "error", err)
 	}
 	if interrupt == nil {

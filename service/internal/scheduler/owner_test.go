@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group/txn"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
@@ -176,8 +177,8 @@ func TestSuccessorContinuesTheDeletionOfAppliedCommands(t *testing.T) {
 	}{
 		"same log":             {func(*ownerFixture) {}, 1},
 		"log that was rewound": {func(f *ownerFixture) { f.trimmer.before = 2 }, 0},
-		"after a failure":      {func(f *ownerFixture) { f.backOff(samsa.ErrTimeout, 0, new(time.Time)) }, 1},
-		"after a denial":       {func(f *ownerFixture) { f.backOff(samsa.ErrDenied, 0, new(time.Time)) }, 0},
+		"after a failure":      {func(f *ownerFixture) { f.backOff(samsa.ErrTimeout, 0, new(loglimit.Limiter)) }, 1},
+		"after a denial":       {func(f *ownerFixture) { f.backOff(samsa.ErrDenied, 0, new(loglimit.Limiter)) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withOwner(t, func(t *testing.T, f *ownerFixture) {

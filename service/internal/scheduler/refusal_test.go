@@ -5,11 +5,11 @@ import (
 	"log/slog"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/samsatest"
 )
 
@@ -65,7 +65,7 @@ func TestDeniedCandidateDoesNotPauseDeliveries(t *testing.T) {
 	withoutTransactions(t, func(t *testing.T, s *Service) {
 		c := newCandidate(s, namesOf("orders"))
 		c.deliveryFailures = 2
-		c.backOff(samsa.ErrDenied, s.router.Image().ACLsChangedAt, new(time.Time))
+		c.backOff(samsa.ErrDenied, s.router.Image().ACLsChangedAt, new(loglimit.Limiter))
 		require.Zero(t, c.deliveryFailures)
 	})
 }

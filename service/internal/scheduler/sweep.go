@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -48,7 +49,7 @@ func (s *sweeper) setFirstCheck(at int64) {
 
 // run returns when ctx ends, or if the client lacks a permission that another candidate may have.
 func (s *sweeper) run(ctx context.Context) error {
-	var warnedAt time.Time
+	var warning loglimit.Limiter
 	for s.awaitCheck(ctx) {
 		began := time.Now()
 		interval, err := s.sweep(ctx)
@@ -57,8 +58,7 @@ func (s *sweeper) run(ctx context.Context) error {
 			interval = min(interval, sweepRetryDelay)
 		}
 		s.nextSweep = began.Add(max(interval, minSweepInterval, sweepPauseFactor*time.Since(began)))
-		if err != nil && ctx.Err() == nil && time.Since(warnedAt) >= warningInterval {
-			warnedAt = time.Now()
+		if err != nil && ctx.Err() == nil && warning.Allow(warningInterval) {
 			s.logger.Warn("IDs of queued jobs not checked; they stay in use", "error", err,
 				"remedy", `run an App that has the grants "schedule" and "handle" for the topic, such as that of its handlers`)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
 )
@@ -58,14 +59,14 @@ type Trimmer struct {
 	targets map[string]Target // by topic
 
 	// Only Run accesses these.
-	outcomes   map[samsa.TopicPartition]outcome // of the previous round
-	reportedAt map[string]time.Time             // by topic
-	mustPoll   bool                             // the client may not read the offsets topic
+	outcomes map[samsa.TopicPartition]outcome // of the previous round
+	reports  loglimit.ByKey[string]           // by topic
+	mustPoll bool                             // the client may not read the offsets topic
 }
 
 // New returns a trimmer that passes stalls to report.
 func New(client *samsa.Client, report func(Stall), targets ...Target) *Trimmer {
-	t := &Trimmer{client: client, report: report, active: make(chan struct{}, 1), targets: make(map[string]Target), reportedAt: make(map[string]time.Time)}
+	t := &Trimmer{client: client, report: report, active: make(chan struct{}, 1), targets: make(map[string]Target)}
 	for _, target := range targets {
 		t.targets[target.Topic] = target
 	}
@@ -152,8 +153,7 @@ func (t *Trimmer) reportIfDue(tp samsa.TopicPartition, o outcome) {
 	if o.public && errors.Is(o.err, samsa.ErrDenied) {
 		limit = denialGrace
 	}
-	if time.Since(o.stalledSince) > limit && time.Since(t.reportedAt[tp.Topic]) > reportInterval {
-		t.reportedAt[tp.Topic] = time.Now()
+	if time.Since(o.stalledSince) > limit && t.reports.Allow(tp.Topic, reportInterval) {
 		t.report(Stall{Topic: tp.Topic, Group: o.holder, Err: o.err, Running: o.holderRuns, Partition: tp.Partition, Offset: o.bound.offset})
 	}
 }

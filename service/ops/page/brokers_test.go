@@ -17,7 +17,7 @@ func TestBrokerRowShowsVoteAndDisk(t *testing.T) {
 		free        string
 		diskTone    tone
 	}{
-		{health.Broker{Voter: true, Status: &samsa.BrokerStatus{Voting: true, DiskFree: 5e9}}, "live", "voting", "5.0 GB", ""},
+		{health.Broker{Voter: true, Status: &samsa.BrokerStatus{Voting: true, DiskFree: 5e9}}, "live", "voting", "4.7 GiB", ""},
 		{health.Broker{Voter: true, Status: &samsa.BrokerStatus{DiskFree: -1}}, "live", "lost", "-", ""},
 		{health.Broker{Voter: true}, "no status", "unknown", "-", ""},
 		{health.Broker{BrokerInfo: samsa.BrokerInfo{ID: 2, Full: true}, Status: &samsa.BrokerStatus{}}, "disk full", "not a voter", "0 B", toneBad},

@@ -25,9 +25,9 @@ func TestFoldedTopicsKeepTheirSizesAndProblems(t *testing.T) {
 		document := s.get(200)
 		require.Equal(s, []string{"orders", "report.dead", leftover}, rowKeys(document, "topics"))
 		require.Equal(s, []string{"report"}, rowKeys(document, "groups"))
-		require.Contains(s, visibleText(document), "Size 40 kB")
-		require.Contains(s, visibleText(section(document, "topics")), "orders one replica 20 kB")
-		require.Regexp(s, `report one replica .* 20 kB`, visibleText(section(document, "groups")))
+		require.Regexp(s, `Size 39\.\d KiB`, visibleText(document))
+		require.Regexp(s, `orders one replica 19\.\d KiB`, visibleText(section(document, "topics")))
+		require.Regexp(s, `report one replica .* 19\.\d KiB`, visibleText(section(document, "groups")))
 		for link, folded := range map[string]string{"?group=report": cron, "?topic=orders": commands} {
 			parent := s.followLink(200, link)
 			require.Equal(s, []string{folded}, rowKeys(parent, "support"))

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/textfmt"
 )
 
 // escapeLine returns text as a single line. Control and bidirectional formatting characters
@@ -120,12 +121,17 @@ func formatCount(n any) string {
 	return digits
 }
 
-// plural returns a count with its noun, such as "1 topic" or "2 topics".
+// plural is like [textfmt.Plural], with the page's format for large counts.
 func plural[N int | int64](n N, noun string) string {
-	if n != 1 {
-		noun += "s"
+	return formatCount(n) + " " + textfmt.Noun(n, noun)
+}
+
+// formatBytes shows an unknown size like the page's other unknown values.
+func formatBytes(bytes int64) string {
+	if bytes < 0 {
+		return "-"
 	}
-	return formatCount(n) + " " + noun
+	return textfmt.Size(bytes)
 }
 
 func formatBrokerIDs(brokers []samsa.BrokerID) string { return strings.Trim(fmt.Sprint(brokers), "[]") }
@@ -141,19 +147,4 @@ func formatRate(r float64) string {
 		return formatCount(int64(r + 0.5))
 	}
 	return fmt.Sprintf("%.1f", r)
-}
-
-// formatBytes formats a byte count with a decimal unit. A negative count means unknown.
-func formatBytes(bytes int64) string {
-	if bytes < 0 {
-		return "-"
-	}
-	n, units := float64(bytes), []string{"B", "kB", "MB", "GB", "TB"}
-	for n >= 1000 && len(units) > 1 {
-		n, units = n/1000, units[1:]
-	}
-	if n < 10 && units[0] != "B" {
-		return fmt.Sprintf("%.1f %s", n, units[0])
-	}
-	return fmt.Sprintf("%.0f %s", n, units[0])
 }

@@ -97,7 +97,7 @@ func TestOverviewShowsStalledGroupAndDeadLettersFirst(t *testing.T) {
 		require.Contains(s, s.click(problems, "Dead letters"), "6 dead letters")
 		require.Contains(s, section(s.click(problems, "Group tax"), "problems"), "Group tax is stalled")
 		require.Equal(s, []string{"tax", "mail", "audit"}, rowKeys(document, "groups"))
-		require.Regexp(s, `tax stalled 0 6 steady 6m\d+s 0 mail empty 0 0 steady 6 [\d.]+ k?B audit`, visibleText(section(document, "groups")))
+		require.Regexp(s, `tax stalled 0 6 steady 6m\d+s 0 mail empty 0 0 steady 6 [\d.]+ (Ki)?B audit`, visibleText(section(document, "groups")))
 		require.Equal(s, []string{"orders"}, rowKeys(document, "topics"))
 		require.Regexp(s, `orders \d+ B 6 0 1 1 audit , mail , tax`, visibleText(section(document, "topics")))
 	})

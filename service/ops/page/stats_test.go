@@ -60,7 +60,7 @@ func TestGroupViewShowsHandlerStats(t *testing.T) {
 	})
 }
 
-var freeDiskPattern = regexp.MustCompile(`this process(?s:.*)data-label="Free disk">[\d.]+ [MGT]B`)
+var freeDiskPattern = regexp.MustCompile(`this process(?s:.*)data-label="Free disk">[\d.]+ [MGT]iB`)
 
 func TestOverviewShowsFreeDiskSpace(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{Dir: t.TempDir()})

@@ -32,7 +32,7 @@ func TestPageLeavesMarkersOutOfCountsAndRates(t *testing.T) {
 		require.Regexp(t, `lag 3,.* orders/0 0 6 3`, visibleText(s.get(200, "group", "mail")))
 
 		commitThree(strings.Repeat("x", 450_000))
-		require.Regexp(t, `Records per second ≤ 0.9 .* Lag ≤ 12 records.* MB ≤ 12 ≤ 0.9 `, visibleText(s.get(200)))
+		require.Regexp(t, `Records per second ≤ 0.9 .* Lag ≤ 12 records.* MiB ≤ 12 ≤ 0.9 `, visibleText(s.get(200)))
 	})
 }
 

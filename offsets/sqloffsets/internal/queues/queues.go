@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/loglimit"
 	"github.com/samsalog/samsa/internal/base/sleep"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
@@ -49,7 +50,7 @@ func Monitor(router *cluster.Router, db *sql.DB) {
 // Watch logs the outboxes of db that have rows but no relay, until ctx ends.
 func Watch(ctx context.Context, db *sql.DB, logger *slog.Logger) {
 	renewals := make(map[string]int64)
-	warned := make(map[string]time.Time)
+	var warnings loglimit.ByKey[string]
 	for {
 		limited, cancel := context.WithTimeout(ctx, watchInterval)
 		found, _ := list(limited, db) // relays and handlers report an outage
@@ -58,8 +59,7 @@ func Watch(ctx context.Context, db *sql.DB, logger *slog.Logger) {
 			previous, seen := renewals[q.Name]
 			renewals[q.Name] = q.renewals
 			abandoned := seen && previous == q.renewals && q.Age >= watchInterval
-			if abandoned && time.Since(warned[q.Name]) >= warnInterval {
-				warned[q.Name] = time.Now()
+			if abandoned && warnings.Allow(q.Name, warnInterval) {
 				logger.Warn("outbox has unpublished rows and no relay", "abandoned_outbox", q.Name, "rows", q.Rows,
 					"age", q.Age, "remedy", "run an outbox with that Name until its Backlog is zero")
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/base/textfmt"
 	"github.com/samsalog/samsa/internal/base/wire"
 	"github.com/samsalog/samsa/log"
 )
@@ -191,5 +192,5 @@ func layOutSummary(s *Summary, c *wire.Codec) {
 }
 
 func truncateError(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "")
+	return textfmt.Truncate(text, maxErrorBytes)
 }
