@@ -1,5 +1,5 @@
 // Package unexported gives the layers above the root package typed access to the unexported parts of its
-// types. The root's internals.go has the implementations.
+// types. The root's unexported.go has the implementations.
 package unexported
 
 import (

@@ -18,7 +18,7 @@ import (
 func (n *Node) CompactNow(ctx context.Context, id partition.ID, upTo log.Offset, after time.Duration) error {
 	topic, known := n.TopicByID(id.Topic)
 	for _, r := range n.allReplicas() {
-		if known && topic.Config.Compact && r.ID == id && !r.Restoring() && !r.Lost.Load() {
+		if known && topic.Config.Compact && r.ID == id && !r.Restoring() && !r.Unusable.Load() {
 			return r.compactNow(ctx, retention.PolicyOf(topic.Config), upTo, after)
 		}
 	}

@@ -120,7 +120,7 @@ func (g *directoryGuard) checkIfDue() error {
 // finds the replica missing, and rebuilds it.
 func (g *directoryGuard) checkReplica(r *Replica) {
 	if w := g.watched.Load(); w != nil {
-		if _, err := g.stat(r.Path); errors.Is(err, fs.ErrNotExist) && !r.Lost.Load() {
+		if _, err := g.stat(r.Path); errors.Is(err, fs.ErrNotExist) && !r.Unusable.Load() {
 			g.markLost(w, r.Path, "removed or moved")
 		}
 	}

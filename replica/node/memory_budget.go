@@ -104,7 +104,7 @@ func (j *logMaintainer) deleteOldestSegments(bytes int64, held *holdRound) (dele
 	var upTo []log.Offset
 	for _, r := range j.allReplicas() {
 		topic, ok := j.TopicByID(r.ID.Topic)
-		if !ok || !topic.Config.HasDefaultSize() || !r.Role().Leads || r.Restoring() || r.Lost.Load() {
+		if !ok || !topic.Config.HasDefaultSize() || !r.Role().Leads || r.Restoring() || r.Unusable.Load() {
 			continue
 		}
 		replicas = append(replicas, r)

@@ -12,7 +12,7 @@ import (
 // markDamaged records that the disk has lost or corrupted part of the log, so that the replica is
 // repaired as soon as possible. It may be called concurrently with any other method.
 func (r *Replica) markDamaged(err error) {
-	if r.Lost.Load() {
+	if r.Unusable.Load() {
 		return
 	}
 	defer r.startRewrite()

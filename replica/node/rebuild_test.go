@@ -508,10 +508,10 @@ func TestFollowerThatStoppedFetchingRejoinsISRInSameEpoch(t *testing.T) {
 			return len(st.ISR) == 2
 		})
 		r := w.node(id).replica(w.partitionID)
-		r.Stuck.Store(true)
+		r.Halted.Store(true)
 		before, _ := w.node(leader).State(w.partitionID)
 		w.node(id).markAllDirty()
-		w.waitFor("the follower to resume fetching", func() bool { return !r.Stuck.Load() })
+		w.waitFor("the follower to resume fetching", func() bool { return !r.Halted.Load() })
 		w.stopDroppingFetches()
 		w.waitForISRSize(w.partitionID, 3)
 		time.Sleep(5 * time.Second)

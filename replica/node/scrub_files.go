@@ -57,7 +57,7 @@ type fileScrub struct {
 }
 
 func (r *Replica) visitFiles(visit log.FileVisitor) {
-	if !r.Lost.Load() {
+	if !r.Unusable.Load() {
 		r.env.dir.VisitLabel(visit, r.Path, r.Label())
 		_ = r.Log.VisitMetadataFiles(visit) // fails only if the log is closed or has failed
 	}

@@ -112,7 +112,7 @@ func TestLibrariesHaveNoProcessWideEffects(t *testing.T) {
 }
 
 // filesThatRegister may install functions in a package below them. Extend their structs instead of this list.
-var filesThatRegister = []string{"internals.go", "service/topic_testhook.go"}
+var filesThatRegister = []string{"unexported.go", "service/topic_testhook.go"}
 
 // callsAtImportTime reports whether d has the form "var _ = f()", which exists only for the effect of the call.
 func callsAtImportTime(d ast.Decl) bool {

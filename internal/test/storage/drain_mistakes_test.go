@@ -37,7 +37,7 @@ var drainMistakes = overlay.Suite{Search: "-test.run=^TestModel$", Seeds: 30, Bu
 	{Name: "a job table does not count toward the share of its commands", Test: "JobTableLeavesSpace",
 		Edits: overlay.Replace(admissionTable, "topics.JobCommandTopic(owner) == own", "@ && false")},
 	{Name: "the shares of several job tables may take all of the handlers' space", Test: "SeveralJobTables",
-		Edits: overlay.Replace(admissionTable, "const unshared = eighth", "@ * 0")},
+		Edits: overlay.Replace(admissionGate, "unshared.of(g.HandlerSpace)", "@ * 0")},
 	{Name: "a broker without space joins no ISR", Test: "WithoutSpace",
 		Edits: overlay.Replace("replica/node/disk_space.go", "full && m.isNeededForMinISR()", "@ && m.diskSpace.Surplus() >= minUsableDiskBytes")},
 	{Name: "a scheduler cannot take over below the limit", Test: "BelowTheLimit",

@@ -28,7 +28,7 @@ var roundMistakes = overlay.Suite{Bugs: []overlay.Bug{
 	{Name: "a log that is closed unwritten gives up its pledge", Test: "FailedLateWritesLoseNothing",
 		Edits: overlay.Replace("log/write_buffer.go", "!l.journal.closedUnsynced", "true")},
 	{Name: "a failed flush is not repeated", Test: "SendsResume",
-		Edits: overlay.Replace("replica/internal/local/flush.go", "c.retryFlushLater(err)", "")},
+		Edits: overlay.Replace("replica/internal/local/flush.go", "r.retryFlushLater(err)", "")},
 	{Name: "retention waits for the buffer", Test: "RetentionFrees",
 		Edits: overlay.Replace("log/retain.go", "l.deleteFullSegmentsAfter(err, off, first)", "err")},
 	{Name: "every append runs on its caller", Test: "HungDisk",

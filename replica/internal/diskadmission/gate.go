@@ -45,14 +45,14 @@ func RequestOf(topic string, p *local.Producer, b log.Batch) *Request {
 // Claim returns an error that matches [log.ErrFull], or is [local.ErrFollowerFull], if r is refused. Otherwise the
 // caller must release the claimed bytes in the Space after the append.
 func (g *Gate) Claim(r *Request, host Host) (claimed int, _ error) {
-	claimed, err := g.claim(r, &limits[r.class()], host)
+	claimed, err := g.claim(r, r.class().limit(), host)
 	if err != nil && onlyDeletesOrMarks(r, host) {
 		return 0, nil
 	}
 	return claimed, err
 }
 
-func (g *Gate) claim(r *Request, l *limit, host Host) (claimed int, _ error) {
+func (g *Gate) claim(r *Request, l limit, host Host) (claimed int, _ error) {
 	if l.reserve > 0 {
 		if err := g.Space.Require(g.KeptFree - l.reserve.of(g.KeptFree) + int64(len(r.Batch))); err != nil {
 			return 0, err
@@ -85,7 +85,7 @@ func (g *Gate) claim(r *Request, l *limit, host Host) (claimed int, _ error) {
 }
 
 // hasUnusedShare relies on the disk query of the claim that has just failed.
-func (g *Gate) hasUnusedShare(r *Request, l *limit, host Host) bool {
+func (g *Gate) hasUnusedShare(r *Request, l limit, host Host) bool {
 	if l.share == 0 || g.Space.Surplus()-int64(len(r.Batch)) < unshared.of(g.HandlerSpace) {
 		return false
 	}

@@ -2,7 +2,7 @@
 // before the space is gone that handlers need to finish old work.
 //
 // The end of a disk has two areas. First comes the handlers' space, which is the margin of a [log.Space], and then
-// the space that is kept free, which is its reserve. The table limits says how far each class of batch may go.
+// the space that is kept free, which is its reserve. One table says how far each class of batch may go.
 // The log itself stops all batches at the reserve, except for these:
 //
 //	topics for which [UsesReserve] is true   after a quarter of the reserve
@@ -69,16 +69,18 @@ type limit struct {
 	reserve fraction
 }
 
-// limits is in the order in which a filling disk reaches them.
-var limits = [...]limit{
-	newWork:        {scope: leaderAndFollowers},
-	waitingJob:     {scope: leaderAndFollowers, handlers: eighth, share: eighth, counts: isWaitTopic, reserve: sixteenth},
-	jobQuery:       {scope: leaderAndFollowers, handlers: eighth, share: eighth, counts: isSchedulerTopic},
-	queuedOutput:   {scope: leaderAndFollowers, handlers: half, share: quarter, counts: isInSameQueue},
-	scheduledJob:   {scope: leaderOnly, handlers: all},
-	output:         {},
-	largeCronBatch: {reserve: sixteenth},
-	deadLetter:     {reserve: eighth},
+// limit has the table, in the order in which a filling disk reaches the limits.
+func (c class) limit() limit {
+	return [...]limit{
+		newWork:        {scope: leaderAndFollowers},
+		waitingJob:     {scope: leaderAndFollowers, handlers: eighth, share: eighth, counts: isWaitTopic, reserve: sixteenth},
+		jobQuery:       {scope: leaderAndFollowers, handlers: eighth, share: eighth, counts: isSchedulerTopic},
+		queuedOutput:   {scope: leaderAndFollowers, handlers: half, share: quarter, counts: isInSameQueue},
+		scheduledJob:   {scope: leaderOnly, handlers: all},
+		output:         {},
+		largeCronBatch: {reserve: sixteenth},
+		deadLetter:     {reserve: eighth},
+	}[c]
 }
 
 // unshared is the end of the handlers' space, which no share includes, because the shares of several queues can add
@@ -125,7 +127,7 @@ func (r *Request) class() class {
 }
 
 // AlwaysQueriesDisk reports whether [Gate.Claim] queries the disk for r even if it is buffered.
-func (r *Request) AlwaysQueriesDisk() bool { return limits[r.class()].reserve > 0 }
+func (r *Request) AlwaysQueriesDisk() bool { return r.class().limit().reserve > 0 }
 
 // UsesReserve reports whether the log of a topic has [log.Config.UseReservedDiskSpace].
 func UsesReserve(topic string) bool {

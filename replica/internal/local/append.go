@@ -24,13 +24,13 @@ type Appended struct {
 var ErrFollowerFull = errors.New("the disk of a follower is full")
 
 // withSpace calls write, unless the host denies b, the batch of p, the disk space.
-func (c *Replica) withSpace(p *Producer, b log.Batch, write func() error) error {
-	claimed, err := c.host.ClaimSpace(p, b)
+func (r *Replica) withSpace(p *Producer, b log.Batch, write func() error) error {
+	claimed, err := r.host.ClaimSpace(p, b)
 	if err != nil {
 		return err
 	}
 	if claimed > 0 {
-		defer c.host.ReleaseSpace(claimed)
+		defer r.host.ReleaseSpace(claimed)
 	}
 	return write()
 }
@@ -38,81 +38,81 @@ func (c *Replica) withSpace(p *Producer, b log.Batch, write func() error) error 
 // Append appends a producer's batch idempotently. The replica must be the leader. If the log
 // already has the batch from an earlier attempt, Append returns its offsets, which may not be
 // committed yet.
-func (c *Replica) Append(b log.Batch) (Appended, error) { return c.appendFor(&Producer{}, b) }
+func (r *Replica) Append(b log.Batch) (Appended, error) { return r.appendFor(&Producer{}, b) }
 
 // appendFor is [Replica.Append] for the batch of a request.
-func (c *Replica) appendFor(p *Producer, b log.Batch) (Appended, error) {
-	if len(b) > int(c.maxBatchBytes.Load())+log.BatchOverhead {
+func (r *Replica) appendFor(p *Producer, b log.Batch) (Appended, error) {
+	if len(b) > int(r.maxBatchBytes.Load())+log.BatchOverhead {
 		return Appended{}, fmt.Errorf("%w: %d bytes", log.ErrTooLarge, len(b))
 	}
-	first, known, err := c.Log.CheckProducer(b)
-	if errors.Is(err, log.ErrOutOfSequence) && !p.Unsequenced && c.KeyPlacement() != nil { // see window.DeepLimit
-		first, known = c.Log.FindOriginal(b)
+	first, known, err := r.Log.CheckProducer(b)
+	if errors.Is(err, log.ErrOutOfSequence) && !p.Unsequenced && r.KeyPlacement() != nil { // see window.DeepLimit
+		first, known = r.Log.FindOriginal(b)
 	}
-	if err != nil && !known && !p.Unsequenced && !c.resumesProducer(p, err) {
+	if err != nil && !known && !p.Unsequenced && !r.resumesProducer(p, err) {
 		return Appended{}, err
 	}
 	if known {
 		return Appended{First: first, End: first + log.Offset(b.Count()), Known: true}, nil
 	}
-	err = c.withSpace(p, b, func() (err error) {
-		first, err = c.Log.Append(c.Leader.Epoch(), b)
+	err = r.withSpace(p, b, func() (err error) {
+		first, err = r.Log.Append(r.Leader.Epoch(), b)
 		return err
 	})
-	return Appended{First: first, End: c.Log.End()}, err
+	return Appended{First: first, End: r.Log.End()}, err
 }
 
 // resumesProducer reports whether p's batch is appended although the sequence check has returned err.
 // A producer in its first transaction cannot have been forgotten, because a log remembers open ones.
-func (c *Replica) resumesProducer(p *Producer, err error) bool {
+func (r *Replica) resumesProducer(p *Producer, err error) bool {
 	outOfSequence := errors.Is(err, log.ErrOutOfSequence) || errors.Is(err, log.ErrUnknownProducer)
-	return outOfSequence && p.MayResume && p.Join.Serial != 1 && c.Log.MayHaveForgotten(p.Batch, p.Since)
+	return outOfSequence && p.MayResume && p.Join.Serial != 1 && r.Log.MayHaveForgotten(p.Batch, p.Since)
 }
 
 // SetTopicConfig applies the topic's latest compaction, batch size, timestamp and retention settings.
-func (c *Replica) SetTopicConfig(t partition.TopicConfig) {
-	c.compacted.Store(t.Compact)
+func (r *Replica) SetTopicConfig(t partition.TopicConfig) {
+	r.compacted.Store(t.Compact)
 	if t.KeyHistory { // it is never turned off
-		c.keyPlacement.Store(&keyhistory.Placement{Hash: t.KeyHash, Partition: c.ID.Partition, Partitions: t.Partitions})
+		r.keyPlacement.Store(&keyhistory.Placement{Hash: t.KeyHash, Partition: r.ID.Partition, Partitions: t.Partitions})
 	}
-	c.timestampPolicy.Store(&timestampPolicy{logAppendTime: t.LogAppendTime, limits: partition.TimestampLimitsOf(t)})
+	r.timestampPolicy.Store(&timestampPolicy{logAppendTime: t.LogAppendTime, limits: partition.TimestampLimitsOf(t)})
 	if topics.IsInternal(t.Name) {
 		// Only coordinators write here. They store all changes of a group in one batch, and a batch
 		// that is rejected interrupts every group of the partition.
 		t.MaxBatchBytes = partition.LargestBatch
 	}
-	c.maxBatchBytes.Store(int64(t.MaxBatchBytes))
-	c.retention.mu.Lock()
-	defer c.retention.mu.Unlock()
-	c.retention.policy, c.retention.timestampAllowance = retention.PolicyOf(t), retention.TimestampAllowance(t)
+	r.maxBatchBytes.Store(int64(t.MaxBatchBytes))
+	r.retention.mu.Lock()
+	defer r.retention.mu.Unlock()
+	r.retention.policy, r.retention.timestampAllowance = retention.PolicyOf(t), retention.TimestampAllowance(t)
 }
 
 // KeyPlacement returns the keys that belong in this partition, or nil unless the topic has KeyHistory. It may be
 // called from any goroutine.
-func (c *Replica) KeyPlacement() *keyhistory.Placement { return c.keyPlacement.Load() }
+func (r *Replica) KeyPlacement() *keyhistory.Placement { return r.keyPlacement.Load() }
 
 // MaxBatchBytes returns the size of the largest batch that the replica accepts from a producer.
-func (c *Replica) MaxBatchBytes() int { return int(c.maxBatchBytes.Load()) }
+func (r *Replica) MaxBatchBytes() int { return int(r.maxBatchBytes.Load()) }
 
 // CheckBatch returns OK, or the code with which a producer's batch must be rejected. It may be
 // called from any goroutine. If this process has just built the batch, built is its size before
 // compression; otherwise it is 0.
-func (c *Replica) CheckBatch(b log.Batch, built int, now time.Time) partition.Code {
-	_, code := c.ValidateBatch(context.Background(), b, built, now)
+func (r *Replica) CheckBatch(b log.Batch, built int, now time.Time) partition.Code {
+	_, code := r.ValidateBatch(context.Background(), b, built, now)
 	return code
 }
 
 // ValidateBatch is like [Replica.CheckBatch], but stops waiting for decompression memory when ctx ends.
 // It returns the batch to append; see [log.Log.Validate].
-func (c *Replica) ValidateBatch(ctx context.Context, b log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
+func (r *Replica) ValidateBatch(ctx context.Context, b log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
 	var code partition.Code
 	var err error
-	needsKeys, keyed := c.compacted.Load(), false
-	if maxBytes := c.MaxBatchBytes(); built > 0 && !needsKeys {
+	needsKeys, keyed := r.compacted.Load(), false
+	if maxBytes := r.MaxBatchBytes(); built > 0 && !needsKeys {
 		code = replica.CheckBuilt(b, built, maxBytes)
 	} else {
 		code = replica.CheckBatch(b, maxBytes, func(one log.Batch, inflated int) error {
-			b, keyed, err = c.Log.Validate(ctx, one, inflated)
+			b, keyed, err = r.Log.Validate(ctx, one, inflated)
 			return err
 		})
 	}
@@ -124,7 +124,7 @@ func (c *Replica) ValidateBatch(ctx context.Context, b log.Batch, built int, now
 	case needsKeys && !keyed:
 		return nil, partition.MissingKey
 	}
-	if code := c.checkTimestamps(ctx, b, now); code != partition.OK {
+	if code := r.checkTimestamps(ctx, b, now); code != partition.OK {
 		return nil, code
 	}
 	return b, partition.OK

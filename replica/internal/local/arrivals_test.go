@@ -49,15 +49,15 @@ func storedBetween(first, last int64) replica.FetchAnswer {
 
 func TestStorageTimesAreTrackedAtSegmentEdgesUntilTruncation(t *testing.T) {
 	f := newRetentionFixture(t, 1)
-	c := f.follow(atSecond(1))
+	r := f.follow(atSecond(1))
 	for _, s := range []int64{2, 3, 4} {
 		f.appendBatch(1)
-		c.TrackRecordStorageTimes(atSecond(s))
+		r.TrackRecordStorageTimes(atSecond(s))
 	}
 	require.Equal(t, []int64{1, 4, 4, 4}, f.storageTimes())
 
-	require.NoError(t, c.Log.Truncate(2))
-	_, err := c.Log.Append(2, singleRecordBatch(0, 0))
+	require.NoError(t, r.Log.Truncate(2))
+	_, err := r.Log.Append(2, singleRecordBatch(0, 0))
 	require.NoError(t, err)
 	require.Equal(t, []int64{1, 4, 0}, f.storageTimes())
 }
@@ -88,20 +88,20 @@ func TestRestartKeepsSavedStorageTimesAndEstimatesTheRest(t *testing.T) {
 			f.restart()
 			require.False(t, f.saves(atSecond(8), true), "the file has not been read yet")
 			f.replica.SetCreatedByEarlierRelease(test.oldPartition)
-			c := f.follow(atSecond(9))
+			r := f.follow(atSecond(9))
 			require.Equal(t, test.want, f.storageTimes())
-			_, grace := c.UpgradeGracePeriodEnd(atSecond(9))
+			_, grace := r.UpgradeGracePeriodEnd(atSecond(9))
 			require.Equal(t, test.grace, grace)
-			require.Equal(t, test.estimated, c.HasUnsavedEstimatedStorageTimes())
+			require.Equal(t, test.estimated, r.HasUnsavedEstimatedStorageTimes())
 			require.Equal(t, test.estimated, f.saves(atSecond(9), false))
-			require.False(t, c.HasUnsavedEstimatedStorageTimes())
+			require.False(t, r.HasUnsavedEstimatedStorageTimes())
 		})
 	}
 }
 
 func TestStorageTimesAreSavedOnlyWhenChangedAndDue(t *testing.T) {
 	f := newRetentionFixture(t, 1)
-	c := f.lead(testNow)
+	r := f.lead(testNow)
 	require.True(t, f.saves(testNow, false))
 	require.False(t, f.saves(testNow, true), "nothing has changed")
 
@@ -112,7 +112,7 @@ func TestStorageTimesAreSavedOnlyWhenChangedAndDue(t *testing.T) {
 
 	f.appendBatch(1)
 	f.disk.FailNth(logtest.Create, 1, syscall.ENOSPC)
-	require.ErrorIs(t, c.SaveRecordStorageTimes(due, true), syscall.ENOSPC, "a closing replica saves at once")
+	require.ErrorIs(t, r.SaveRecordStorageTimes(due, true), syscall.ENOSPC, "a closing replica saves at once")
 	require.True(t, f.saves(due, true), "a failed write is retried")
 }
 
@@ -120,9 +120,9 @@ func TestOldSegmentIsClosedAtSegmentAge(t *testing.T) {
 	for _, upgraded := range []bool{false, true} {
 		f := newRetentionFixture(t, 1)
 		f.replica.SetCreatedByEarlierRelease(upgraded)
-		c := f.lead(testNow)
+		r := f.lead(testNow)
 		for _, age := range []time.Duration{hourlyTopic.SegmentAge - 1, hourlyTopic.SegmentAge} {
-			c.TrackRecordStorageTimes(testNow.Add(age))
+			r.TrackRecordStorageTimes(testNow.Add(age))
 			f.appendBatch(1)
 		}
 		require.Equal(t, []log.Offset{0, 2}, f.segmentBases(), "upgraded: %v", upgraded)
@@ -132,35 +132,35 @@ func TestOldSegmentIsClosedAtSegmentAge(t *testing.T) {
 func TestUpgradeGracePeriodEndsWithRetentionOrWithItsRecords(t *testing.T) {
 	f := newRetentionFixture(t, 1)
 	f.replica.SetCreatedByEarlierRelease(true)
-	c := f.lead(testNow)
+	r := f.lead(testNow)
 	f.appendBatch(1)
-	until, ok := c.UpgradeGracePeriodEnd(testNow)
+	until, ok := r.UpgradeGracePeriodEnd(testNow)
 	require.True(t, ok)
 	require.Equal(t, testNow.Add(time.Hour), until)
-	_, ok = c.UpgradeGracePeriodEnd(until)
+	_, ok = r.UpgradeGracePeriodEnd(until)
 	require.False(t, ok)
 
-	c.SetTopicConfig(partition.TopicConfig{Retention: -1})
-	_, ok = c.UpgradeGracePeriodEnd(testNow)
+	r.SetTopicConfig(partition.TopicConfig{Retention: -1})
+	_, ok = r.UpgradeGracePeriodEnd(testNow)
 	require.False(t, ok, "the period has no end")
 
-	c.SetTopicConfig(hourlyTopic)
-	require.NoError(t, c.Trim(1))
-	_, ok = c.UpgradeGracePeriodEnd(testNow)
+	r.SetTopicConfig(hourlyTopic)
+	require.NoError(t, r.Trim(1))
+	_, ok = r.UpgradeGracePeriodEnd(testNow)
 	require.False(t, ok, "only newer records remain")
 }
 
 func TestFetchResponseHasStorageTimesOfItsFirstAndLastRecord(t *testing.T) {
 	f := newRetentionFixture(t, 1)
-	c := f.lead(atSecond(1))
+	r := f.lead(atSecond(1))
 	f.appendBatch(1)
-	c.TrackRecordStorageTimes(atSecond(2))
+	r.TrackRecordStorageTimes(atSecond(2))
 	f.appendBatch(1)
 	respond := func(from, to log.Offset) replica.FetchAnswer {
-		batches, err := c.Log.Read(from, to, 1<<20)
+		batches, err := r.Log.Read(from, to, 1<<20)
 		require.NoError(t, err)
 		response := storedBetween(7, 8) // left by an earlier read of a delayed fetch
-		c.addStorageTimesToResponse(&response, from, batches)
+		r.addStorageTimesToResponse(&response, from, batches)
 		return response
 	}
 	require.Equal(t, storedBetween(1, 1), respond(0, 1))
@@ -168,7 +168,7 @@ func TestFetchResponseHasStorageTimesOfItsFirstAndLastRecord(t *testing.T) {
 	require.Equal(t, storedBetween(2, 0), respond(1, 3))
 	require.Equal(t, storedBetween(0, 0), respond(1, 1))
 
-	defer c.lockRetentionState().unlock() // a fetch of new records must not need the lock
+	defer r.lockRetentionState().unlock() // a fetch of new records must not need the lock
 	require.Equal(t, storedBetween(0, 0), respond(2, 3))
 }
 
@@ -228,9 +228,9 @@ func TestFollowerIgnoresStorageTimesOfALeaderWhoseClockIsBehind(t *testing.T) {
 
 func TestStorageTimesDoNotGoBackWithAStaleTimeline(t *testing.T) {
 	f := newRetentionFixture(t, 1)
-	c := f.lead(atSecond(900))
-	attachTimeline(c, atSecond(1))
+	r := f.lead(atSecond(900))
+	attachTimeline(r, atSecond(1))
 	f.appendBatch(1)
-	c.TrackRecordStorageTimes(atSecond(1))
+	r.TrackRecordStorageTimes(atSecond(1))
 	require.Equal(t, []int64{900, 900}, f.storageTimes())
 }

@@ -36,106 +36,106 @@ type labelState struct {
 	quarantineDeleted bool // the replica is known to have no quarantined segments
 }
 
-func (c *Replica) initLabel(l datadir.Label) {
-	c.label.lock = make(chan struct{}, 1)
-	c.cachePartitionLabelFields(l)
+func (r *Replica) initLabel(l datadir.Label) {
+	r.label.lock = make(chan struct{}, 1)
+	r.cachePartitionLabelFields(l)
 }
 
 // Label returns the contents of the replica's label file.
-func (c *Replica) Label() datadir.Label {
-	return datadir.Label{ID: c.ID, Topic: c.Topic, Behind: c.Behind.Load(), Since: log.Epoch(c.Since.Load())}
+func (r *Replica) Label() datadir.Label {
+	return datadir.Label{ID: r.ID, Topic: r.Topic, Behind: r.Behind.Load(), Since: log.Epoch(r.Since.Load())}
 }
 
-func (c *Replica) cachePartitionLabelFields(l datadir.Label) {
-	c.Behind.Store(l.Behind)
-	c.Since.Store(int64(l.Since))
+func (r *Replica) cachePartitionLabelFields(l datadir.Label) {
+	r.Behind.Store(l.Behind)
+	r.Since.Store(int64(l.Since))
 }
 
-func (c *Replica) lockLabel()   { c.label.lock <- struct{}{} }
-func (c *Replica) unlockLabel() { <-c.label.lock }
+func (r *Replica) lockLabel()   { r.label.lock <- struct{}{} }
+func (r *Replica) unlockLabel() { <-r.label.lock }
 
 // labelAsBehind is called before the log is reset, which voids any confirmation.
-func (c *Replica) labelAsBehind() error {
-	c.lockLabel()
-	defer c.unlockLabel()
-	c.label.flushPending = false
-	c.label.caughtUp.Store(false)
-	l, err := c.cfg.Dir.Rebuild(c.Path, c.Label(), c.State.Epoch)
-	c.cachePartitionLabelFields(l)
+func (r *Replica) labelAsBehind() error {
+	r.lockLabel()
+	defer r.unlockLabel()
+	r.label.flushPending = false
+	r.label.caughtUp.Store(false)
+	l, err := r.cfg.Dir.Rebuild(r.Path, r.Label(), r.State.Epoch)
+	r.cachePartitionLabelFields(l)
 	return err
 }
 
 // handleCatchUpConfirmation begins step 2.
-func (c *Replica) handleCatchUpConfirmation() {
-	if !c.Behind.Load() {
+func (r *Replica) handleCatchUpConfirmation() {
+	if !r.Behind.Load() {
 		return
 	}
-	c.label.flushPending = true
-	c.label.confirmedEnd = c.Log.End()
-	c.reportCatchUpIfDurable()
-	if c.label.flushPending {
-		c.flushSoon()
+	r.label.flushPending = true
+	r.label.confirmedEnd = r.Log.End()
+	r.reportCatchUpIfDurable()
+	if r.label.flushPending {
+		r.flushSoon()
 	}
 }
 
 // reportCatchUpIfDurable completes step 2, if the flush has.
-func (c *Replica) reportCatchUpIfDurable() {
-	if !c.label.flushPending || c.durability() != partition.Unsynced && c.Log.Flushed() < c.label.confirmedEnd {
+func (r *Replica) reportCatchUpIfDurable() {
+	if !r.label.flushPending || r.durability() != partition.Unsynced && r.Log.Flushed() < r.label.confirmedEnd {
 		return
 	}
-	c.label.flushPending = false
-	c.label.caughtUp.Store(true)
-	c.host.CaughtUp()
+	r.label.flushPending = false
+	r.label.caughtUp.Store(true)
+	r.host.CaughtUp()
 }
 
 // ClearBehind durably clears Behind in the label if the replica has caught up, and notifies the leader.
 // It must be called off the owner goroutine, and again after a transient error.
-func (c *Replica) ClearBehind() error {
-	if !c.label.caughtUp.Load() {
+func (r *Replica) ClearBehind() error {
+	if !r.label.caughtUp.Load() {
 		return nil
 	}
-	if err := c.writeCaughtUpLabel(); err != nil {
+	if err := r.writeCaughtUpLabel(); err != nil {
 		return err
 	}
-	c.host.Own(func(time.Time) { c.host.Ack() })
+	r.host.RunAsOwner(func(time.Time) { r.host.Ack() })
 	return nil
 }
 
-func (c *Replica) writeCaughtUpLabel() error {
-	c.lockLabel()
-	defer c.unlockLabel()
-	if !c.label.caughtUp.Load() {
+func (r *Replica) writeCaughtUpLabel() error {
+	r.lockLabel()
+	defer r.unlockLabel()
+	if !r.label.caughtUp.Load() {
 		return nil // the log has been reset meanwhile
 	}
-	l := c.Label()
+	l := r.Label()
 	l.Behind = false
-	if err := c.cfg.Dir.Relabel(c.Path, l); err != nil {
+	if err := r.cfg.Dir.Relabel(r.Path, l); err != nil {
 		return err
 	}
-	c.cachePartitionLabelFields(l)
-	c.label.caughtUp.Store(false)
-	c.label.cleared = true
+	r.cachePartitionLabelFields(l)
+	r.label.caughtUp.Store(false)
+	r.label.cleared = true
 	return nil
 }
 
 // UpdatePartitionLabelFile durably records in the label file that the replica is in the ISR or the
 // ELR. Once it has joined the ISR, any quarantined segments are deleted.
-func (c *Replica) UpdatePartitionLabelFile(a *replica.Assignment, compacts bool) error {
-	c.lockLabel()
-	defer c.unlockLabel()
-	l, err := c.cfg.Dir.Counted(a, c.Path, c.Label(), compacts)
-	c.cachePartitionLabelFields(l)
-	if err != nil || c.label.quarantineDeleted || !c.hasBeenRebuilt(a) {
+func (r *Replica) UpdatePartitionLabelFile(a *replica.Assignment, compacts bool) error {
+	r.lockLabel()
+	defer r.unlockLabel()
+	l, err := r.cfg.Dir.Counted(a, r.Path, r.Label(), compacts)
+	r.cachePartitionLabelFields(l)
+	if err != nil || r.label.quarantineDeleted || !r.hasBeenRebuilt(a) {
 		return err
 	}
-	_, err = log.DropAside(c.cfg.Dir.FS(), c.Path)
-	c.label.quarantineDeleted = err == nil
+	_, err = log.DropAside(r.cfg.Dir.FS(), r.Path)
+	r.label.quarantineDeleted = err == nil
 	return err
 }
 
 // hasBeenRebuilt reports whether any quarantined segments have become useless. An earlier process may
 // have crashed before it deleted them. But a replica that leads without having caught up was chosen by a
 // recovery from a lost quorum, and its quarantined segments may have records that no other has.
-func (c *Replica) hasBeenRebuilt(a *replica.Assignment) bool {
-	return slices.Contains(a.State.ISR, c.cfg.Self) && (c.label.cleared || a.State.Leader != c.cfg.Self)
+func (r *Replica) hasBeenRebuilt(a *replica.Assignment) bool {
+	return slices.Contains(a.State.ISR, r.cfg.Self) && (r.label.cleared || a.State.Leader != r.cfg.Self)
 }

@@ -27,14 +27,14 @@ type rebuiltReplica struct {
 }
 
 func newRebuiltReplica(t *testing.T, durability partition.Durability) *rebuiltReplica {
-	c, host, disk := newReplica(t, durability)
-	r := &rebuiltReplica{Replica: c, t: t, host: host, disk: disk}
-	require.NoError(t, datadir.WriteLabel(disk, c.Path, datadir.Label{ID: c.ID, Topic: c.Topic, Behind: true}))
-	quarantined, err := disk.Create(r.quarantinedSegment())
+	r, host, disk := newReplica(t, durability)
+	rebuilt := &rebuiltReplica{Replica: r, t: t, host: host, disk: disk}
+	require.NoError(t, datadir.WriteLabel(disk, r.Path, datadir.Label{ID: r.ID, Topic: r.Topic, Behind: true}))
+	quarantined, err := disk.Create(rebuilt.quarantinedSegment())
 	require.NoError(t, err)
 	require.NoError(t, quarantined.Close())
-	r.restart()
-	return r
+	rebuilt.restart()
+	return rebuilt
 }
 
 // restart replaces the replica by one that has only read the label.

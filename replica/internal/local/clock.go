@@ -23,13 +23,13 @@ func timestampTime(at retention.Reading, limit, allowance time.Duration) time.Ti
 
 // spareUnreadRecords lowers end, below which the records have expired, to the first one that expired
 // during a gap and that a group has not read.
-func (c *Replica) spareUnreadRecords(gaps []retention.Gap, maxAge time.Duration, end log.Offset) log.Offset {
+func (r *Replica) spareUnreadRecords(gaps []retention.Gap, maxAge time.Duration, end log.Offset) log.Offset {
 	for _, g := range gaps {
-		l := c.lockRetentionState()
-		from, to := l.recordStorageTimes.AgedDuring(g, maxAge, c.Log.Segments())
+		l := r.lockRetentionState()
+		from, to := l.recordStorageTimes.AgedDuring(g, maxAge, r.Log.Segments())
 		l.unlock()
-		if from, to = max(from, c.Log.FirstUndeletedOffset()), min(to, end); from < to {
-			if unread := c.host.KeepUnread(from, to); unread < to {
+		if from, to = max(from, r.Log.FirstUndeletedOffset()), min(to, end); from < to {
+			if unread := r.host.KeepUnread(from, to); unread < to {
 				end = unread
 			}
 		}
@@ -40,17 +40,17 @@ func (c *Replica) spareUnreadRecords(gaps []retention.Gap, maxAge time.Duration,
 // TombstoneTime returns the time to pass to [log.Log.Compact], which decides by it which tombstones have
 // expired. It adjusts cfg, a result of [Replica.PrepareCompaction], so that a tombstone's retention starts
 // at the present storage time nevertheless. It runs off the owner goroutine.
-func (c *Replica) TombstoneTime(now time.Time, cfg *log.CompactConfig) time.Time {
-	t, age := c.host.Timeline(now), cfg.TombstoneAge
+func (r *Replica) TombstoneTime(now time.Time, cfg *log.CompactConfig) time.Time {
+	t, age := r.host.Timeline(now), cfg.TombstoneAge
 	at := t.For(age)
 	if t.Unverified {
 		cfg.UpTo = 0
 		return at
 	}
 	for _, g := range t.Gaps {
-		expiry, end := c.Log.NextTombstoneExpiry(), c.Log.CompactedBelow()
+		expiry, end := r.Log.NextTombstoneExpiry(), r.Log.CompactedBelow()
 		expired := !expiry.IsZero() && !expiry.After(at) && !expiry.After(g.To.For(age))
-		if before := g.From.For(age); expired && before.Before(at) && c.host.KeepUnread(c.Log.Start(), end) < end {
+		if before := g.From.For(age); expired && before.Before(at) && r.host.KeepUnread(r.Log.Start(), end) < end {
 			if at = before; at.IsZero() { // the start of the stop is unknown
 				at = expiry.Add(-time.Millisecond)
 			}

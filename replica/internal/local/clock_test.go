@@ -22,12 +22,12 @@ func TestFutureTimestampDelaysCleanupOnlyAsLongAsTheTopicAllows(t *testing.T) {
 		{-1, 20 * time.Hour, 0},
 	} {
 		f, stored := newRetentionFixture(t, 1, 1), testNow.Add(-24*time.Hour)
-		c := f.lead(stored)
-		c.High.Store(2)
-		c.SetTopicConfig(partition.TopicConfig{Compact: true, MinCompactionLag: time.Hour, MaxTimestampAhead: test.ahead})
-		require.Equal(t, test.want, c.PrepareCompaction(stored.Add(test.age), false).UpTo, "%+v", test)
-		c.Retain(stored.Add(test.age), partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: test.ahead}, Bounds{})
-		require.Equal(t, test.want, c.Log.Start(), "%+v", test)
+		r := f.lead(stored)
+		r.High.Store(2)
+		r.SetTopicConfig(partition.TopicConfig{Compact: true, MinCompactionLag: time.Hour, MaxTimestampAhead: test.ahead})
+		require.Equal(t, test.want, r.PrepareCompaction(stored.Add(test.age), false).UpTo, "%+v", test)
+		r.Retain(stored.Add(test.age), partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: test.ahead}, Bounds{})
+		require.Equal(t, test.want, r.Log.Start(), "%+v", test)
 	}
 }
 
@@ -40,9 +40,9 @@ type timelineHost struct {
 }
 
 // attachTimeline gives the replica a timeline that starts at now.
-func attachTimeline(c *Replica, now time.Time) *timelineHost {
-	h := &timelineHost{Host: c.host, line: retention.NewTimeline(now)}
-	c.host = h
+func attachTimeline(r *Replica, now time.Time) *timelineHost {
+	h := &timelineHost{Host: r.host, line: retention.NewTimeline(now)}
+	r.host = h
 	return h
 }
 
@@ -59,12 +59,12 @@ func (h *timelineHost) stop(d time.Duration) { h.line.Resume(h.line.Wall.Add(d))
 
 func TestTimestampsAgeByRunningTimeUnlessTheTopicAllowsDistantOnes(t *testing.T) {
 	for ahead, want := range map[time.Duration]log.Offset{partition.MaxAhead: 1, partition.MaxAhead + 1: 0} {
-		c := newRetentionFixture(t, 1).lead(testNow)
-		h := attachTimeline(c, testNow)
+		r := newRetentionFixture(t, 1).lead(testNow)
+		h := attachTimeline(r, testNow)
 		h.line.Advance(0, testNow.Add(-24*time.Hour))
 		h.run(90 * time.Minute)
-		c.Retain(h.line.Wall, partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: ahead}, Bounds{})
-		require.Equal(t, want, c.Log.Start(), "up to %v ahead", ahead)
+		r.Retain(h.line.Wall, partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: ahead}, Bounds{})
+		require.Equal(t, want, r.Log.Start(), "up to %v ahead", ahead)
 	}
 }
 
@@ -83,23 +83,23 @@ func TestRetainSparesUnreadRecordsThatExpiredDuringAStop(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f := newRetentionFixture(t, 1)
-			c := f.lead(testNow)
-			h := attachTimeline(c, testNow)
+			r := f.lead(testNow)
+			h := attachTimeline(r, testNow)
 			h.position = test.position
 			for range 4 {
 				h.run(10 * time.Minute)
-				require.NoError(t, c.Log.Roll())
+				require.NoError(t, r.Log.Roll())
 				f.appendBatch(1)
-				c.TrackRecordStorageTimes(h.line.Wall)
+				r.TrackRecordStorageTimes(h.line.Wall)
 			}
 			h.run(25 * time.Minute)
 			h.stop(30 * time.Minute)
 			h.run(3 * time.Hour)
-			c.High.Store(int64(test.high))
-			require.NoError(t, c.Trim(test.deleted))
+			r.High.Store(int64(test.high))
+			require.NoError(t, r.Trim(test.deleted))
 
-			c.Retain(h.line.Wall, hourlyTopic, Bounds{})
-			require.Equal(t, test.want, c.Log.Start())
+			r.Retain(h.line.Wall, hourlyTopic, Bounds{})
+			require.Equal(t, test.want, r.Log.Start())
 			require.Equal(t, test.polls, h.polls)
 		})
 	}
@@ -118,18 +118,18 @@ func TestTombstoneTimeSparesUnreadTombstonesThatExpiredDuringAStop(t *testing.T)
 		{name: "expired after the stop", stop: age / 2},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			c := newRetentionFixture(t).lead(testNow)
+			r := newRetentionFixture(t).lead(testNow)
 			var b log.Builder
 			b.Append(testNow.UnixMilli(), []byte("key"), nil, nil)
-			_, err := c.Log.Append(1, b.Build())
+			_, err := r.Log.Append(1, b.Build())
 			require.NoError(t, err)
-			require.NoError(t, c.Log.Roll())
+			require.NoError(t, r.Log.Roll())
 			cfg := log.CompactConfig{UpTo: 1, TombstoneAge: age}
-			_, err = c.Log.Compact(t.Context(), testNow, cfg)
+			_, err = r.Log.Compact(t.Context(), testNow, cfg)
 			require.NoError(t, err)
-			require.Equal(t, testNow.Add(age), c.Log.NextTombstoneExpiry())
+			require.Equal(t, testNow.Add(age), r.Log.NextTombstoneExpiry())
 
-			h := attachTimeline(c, testNow)
+			h := attachTimeline(r, testNow)
 			h.position = test.position
 			h.run(beforeStop)
 			h.stop(test.stop)
@@ -139,7 +139,7 @@ func TestTombstoneTimeSparesUnreadTombstonesThatExpiredDuringAStop(t *testing.T)
 			if test.spared {
 				want = testNow.Add(beforeStop)
 			}
-			require.Equal(t, want, c.TombstoneTime(now, &cfg))
+			require.Equal(t, want, r.TombstoneTime(now, &cfg))
 			require.Equal(t, now.Add(age), want.Add(cfg.TombstoneAge), "the expiry of a new tombstone")
 		})
 	}

@@ -22,19 +22,19 @@ var compactionStart = testNow.Add(48 * time.Hour).Truncate(24 * time.Hour)
 // keys are distinct. Segment i was stored i hours after compactionStart.
 func newCompactionFixture(t *testing.T, topic partition.TopicConfig) *retentionFixture {
 	f := newRetentionFixture(t)
-	c := f.lead(compactionStart)
-	c.SetTopicConfig(topic)
+	r := f.lead(compactionStart)
+	r.SetTopicConfig(topic)
 	for i := range time.Duration(4) {
-		require.NoError(t, c.Log.Roll())
+		require.NoError(t, r.Log.Roll())
 		for range 3 {
 			var b log.Builder
-			b.Append(testNow.UnixMilli(), fmt.Append(nil, c.Log.End()), []byte("value"), nil)
-			_, err := c.Log.Append(1, b.Build())
+			b.Append(testNow.UnixMilli(), fmt.Append(nil, r.Log.End()), []byte("value"), nil)
+			_, err := r.Log.Append(1, b.Build())
 			require.NoError(t, err)
 		}
-		c.TrackRecordStorageTimes(compactionStart.Add(i * time.Hour))
+		r.TrackRecordStorageTimes(compactionStart.Add(i * time.Hour))
 	}
-	c.High.Store(12)
+	r.High.Store(12)
 	return f
 }
 
@@ -107,10 +107,10 @@ func TestCompactionRollsActiveSegmentOnlyIfItIsDueAndHasStableRecords(t *testing
 		{"forced", 3 * time.Hour, true, 10, 12},
 		{"forced but uncommitted", 3 * time.Hour, true, 9, 9},
 	} {
-		c := newCompactionFixture(t, topic).replica
-		c.High.Store(test.high)
-		c.PrepareCompaction(compactionStart.Add(test.elapsed), test.force)
-		require.Equal(t, test.active, c.Log.ActiveSegmentBase(), test.name)
+		r := newCompactionFixture(t, topic).replica
+		r.High.Store(test.high)
+		r.PrepareCompaction(compactionStart.Add(test.elapsed), test.force)
+		require.Equal(t, test.active, r.Log.ActiveSegmentBase(), test.name)
 	}
 }
 
@@ -127,19 +127,19 @@ func TestCompactionCoversOnlyCommittedRecordsOlderThanMinimumLag(t *testing.T) {
 		{"old but uncommitted", lag, 2 * lag, 4, 4},
 		{"times do not matter without a lag", 0, 0, 11, 11},
 	} {
-		c := newCompactionFixture(t, partition.TopicConfig{Compact: true, MinCompactionLag: test.lag}).replica
-		c.High.Store(int64(test.high))
-		require.Equal(t, test.want, c.PrepareCompaction(compactionStart.Add(test.elapsed), false).UpTo, test.name)
+		r := newCompactionFixture(t, partition.TopicConfig{Compact: true, MinCompactionLag: test.lag}).replica
+		r.High.Store(int64(test.high))
+		require.Equal(t, test.want, r.PrepareCompaction(compactionStart.Add(test.elapsed), false).UpTo, test.name)
 	}
 }
 
 func TestCompactionMergesOnlySegmentsThatExpireTogether(t *testing.T) {
 	now := compactionStart.Add(3 * time.Hour)
-	c := newCompactionFixture(t, partition.TopicConfig{Compact: true}).replica
-	require.Nil(t, c.PrepareCompaction(now, false).MayMergeSegments, "nothing expires")
+	r := newCompactionFixture(t, partition.TopicConfig{Compact: true}).replica
+	require.Nil(t, r.PrepareCompaction(now, false).MayMergeSegments, "nothing expires")
 
-	c.SetTopicConfig(partition.TopicConfig{Compact: true, CompactAndDelete: true, Retention: 200 * time.Hour})
-	mayMerge := c.PrepareCompaction(now, false).MayMergeSegments // within periods of two hours
+	r.SetTopicConfig(partition.TopicConfig{Compact: true, CompactAndDelete: true, Retention: 200 * time.Hour})
+	mayMerge := r.PrepareCompaction(now, false).MayMergeSegments // within periods of two hours
 	require.True(t, mayMerge(3, 6))
 	require.False(t, mayMerge(6, 9))
 	require.True(t, mayMerge(9, 12))

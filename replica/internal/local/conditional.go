@@ -19,27 +19,27 @@ type Original struct {
 // FindOriginal reports whether an earlier attempt has stored a conditional batch at its expected
 // offset, which must be below the high watermark. The request was accepted in the role in.
 // FindOriginal may be called from any goroutine.
-func (c *Replica) FindOriginal(in *Role, b log.Batch, expected log.Offset) (Original, partition.Code) {
+func (r *Replica) FindOriginal(in *Role, b log.Batch, expected log.Offset) (Original, partition.Code) {
 	o := Original{Outcome: partition.AppendUnverifiable, Epoch: in.Epoch}
 	var stored log.Batch
-	data, err := c.Log.Read(expected, c.HighWatermark(), 1)
+	data, err := r.Log.Read(expected, r.HighWatermark(), 1)
 	if err == nil {
 		stored, _, err = log.SplitBatch(data)
 	}
-	timestamp, inProducerState := c.Log.TimestampOfOriginal(b)
+	timestamp, inProducerState := r.Log.TimestampOfOriginal(b)
 	switch {
-	case c.Role() != in: // as a follower, the replica may have discarded its log
+	case r.Role() != in: // as a follower, the replica may have discarded its log
 		return o, partition.NotLeader
 	case err == nil:
 		o.Outcome, o.Epoch, timestamp = replica.ResolveConditionalAppend(b, stored, expected), stored.Epoch(), stored.MaxTimestamp()
 	case inProducerState: // which outlives the deletion of the batch
 		o.Outcome = partition.AppendStored
 	case !errors.Is(err, log.ErrOutOfRange):
-		if code := c.ReadFault(expected, err); code.Retriable() {
+		if code := r.ReadFault(expected, err); code.Retriable() {
 			return o, code
 		}
 	}
-	if c.UsesLogAppendTime() {
+	if r.UsesLogAppendTime() {
 		o.AppendTime = timestamp
 	}
 	return o, partition.OK

@@ -10,8 +10,8 @@ import (
 // NextCleanup returns the first time after now at which the passage of time alone can make the replica
 // roll, expire or compact a segment, or zero if it cannot. now must not be later than the start of the
 // last cleanup. It may be called from any goroutine.
-func (c *Replica) NextCleanup(now time.Time) (next time.Time) {
-	at := c.host.Timeline(now).Reading
+func (r *Replica) NextCleanup(now time.Time) (next time.Time) {
+	at := r.host.Timeline(now).Reading
 	after := func(wait time.Duration) {
 		if wait > 0 {
 			next = times.Earlier(next, now.Add(wait))
@@ -23,16 +23,16 @@ func (c *Replica) NextCleanup(now time.Time) (next time.Time) {
 			after(at.UntilLeap(limit))
 		}
 	}
-	l := c.lockRetentionState()
+	l := r.lockRetentionState()
 	p, allowance := l.policy, l.timestampAllowance
-	after(l.recordStorageTimes.NextAging(at.Latest, c.rollAge(c.Log.ActiveSegmentBase())).Sub(at.Latest))
+	after(l.recordStorageTimes.NextAging(at.Latest, r.rollAge(r.Log.ActiveSegmentBase())).Sub(at.Latest))
 	ages := []time.Duration{p.MaxAge, p.MinCompactionLag, p.CompactAfter}
 	for _, age := range []time.Duration{p.MaxAge, p.MinCompactionLag} { // timestamps may be later than storage times
 		if age == 0 || age == retention.Never {
 			continue
 		}
 		present := timestampTime(at, age, allowance)
-		if due := c.Log.NextAging(present, age); !due.IsZero() {
+		if due := r.Log.NextAging(present, age); !due.IsZero() {
 			after(due.Sub(present))
 			ages = append(ages, retention.Sum(age, allowance))
 		}
@@ -45,15 +45,15 @@ func (c *Replica) NextCleanup(now time.Time) (next time.Time) {
 	}
 	l.unlock()
 	if p.Compacts {
-		consider(c.Log.NextTombstoneExpiry(), p.TombstoneRetention)
+		consider(r.Log.NextTombstoneExpiry(), p.TombstoneRetention)
 	}
 	return next
 }
 
 // NextStorageTimesSave returns the time from which [Replica.SaveRecordStorageTimes] writes the storage
 // times, or zero if that is up to date.
-func (c *Replica) NextStorageTimesSave() time.Time {
-	l := c.lockRetentionState()
+func (r *Replica) NextStorageTimesSave() time.Time {
+	l := r.lockRetentionState()
 	defer l.unlock()
 	if !l.hasUnsavedChanges {
 		return time.Time{}

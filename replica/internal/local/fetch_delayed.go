@@ -33,12 +33,12 @@ type lockedWaitList struct {
 }
 
 // wakeIfReady wakes the request if it is ready, and reports whether it is.
-func (c *Replica) wakeIfReady(p *Delayed) bool { return c.notifyIfReady(p, wakeRequest) }
+func (r *Replica) wakeIfReady(p *Delayed) bool { return r.notifyIfReady(p, wakeRequest) }
 
 func wakeRequest(p *Delayed) { p.Waker.Ring(p) }
 
-func (c *Replica) notifyIfReady(p *Delayed, onReady func(*Delayed)) bool {
-	switch p.Readiness(c.View(p.Role)) {
+func (r *Replica) notifyIfReady(p *Delayed, onReady func(*Delayed)) bool {
+	switch p.Readiness(r.View(p.Role)) {
 	case replica.Ready:
 		onReady(p)
 		return true
@@ -59,13 +59,13 @@ func (p *Delayed) notifySoon() {
 
 // AddDelayedFetch adds a request to the wait list, unless the list has a newer one from the same
 // follower.
-func (c *Replica) AddDelayedFetch(p *Delayed) {
-	c.delayedFetches.mu.Lock()
-	displaced := c.delayedFetches.Add(p)
+func (r *Replica) AddDelayedFetch(p *Delayed) {
+	r.delayedFetches.mu.Lock()
+	displaced := r.delayedFetches.Add(p)
 	displaced.notifySuperseded()
-	c.delayedFetches.mu.Unlock()
+	r.delayedFetches.mu.Unlock()
 	if displaced != p {
-		c.wakeIfReady(p) // the awaited change may have happened before the entry was added
+		r.wakeIfReady(p) // the awaited change may have happened before the entry was added
 	}
 }
 
@@ -76,38 +76,38 @@ func (p *Delayed) notifySuperseded() {
 }
 
 // RemoveDelayedFetch removes a request from the wait list if it is present.
-func (c *Replica) RemoveDelayedFetch(p *Delayed) {
-	c.delayedFetches.mu.Lock()
-	defer c.delayedFetches.mu.Unlock()
-	c.delayedFetches.Remove(p)
+func (r *Replica) RemoveDelayedFetch(p *Delayed) {
+	r.delayedFetches.mu.Lock()
+	defer r.delayedFetches.mu.Unlock()
+	r.delayedFetches.Remove(p)
 }
 
 // RemoveOlderFetch removes the follower's delayed fetch if it was sent before request by.
-func (c *Replica) RemoveOlderFetch(follower partition.BrokerID, by replica.FetchNumber) {
-	c.delayedFetches.mu.Lock()
-	defer c.delayedFetches.mu.Unlock()
-	c.delayedFetches.RemoveOlder(follower, by).notifySuperseded()
+func (r *Replica) RemoveOlderFetch(follower partition.BrokerID, by replica.FetchNumber) {
+	r.delayedFetches.mu.Lock()
+	defer r.delayedFetches.mu.Unlock()
+	r.delayedFetches.RemoveOlder(follower, by).notifySuperseded()
 }
 
 // WakeDelayedFetches removes and wakes the delayed requests that are ready. The host calls it after each
 // input.
-func (c *Replica) WakeDelayedFetches() {
-	c.delayedFetches.mu.Lock()
-	defer c.delayedFetches.mu.Unlock()
-	c.delayedFetches.Wake(c.wakeIfReady)
+func (r *Replica) WakeDelayedFetches() {
+	r.delayedFetches.mu.Lock()
+	defer r.delayedFetches.mu.Unlock()
+	r.delayedFetches.Wake(r.wakeIfReady)
 }
 
 // TakeReadyDelayedFetches is like [Replica.WakeDelayedFetches], but passes the ready requests to onReady instead of
 // waking them. The wait list is locked during the calls.
-func (c *Replica) TakeReadyDelayedFetches(onReady func(*Delayed)) {
-	c.delayedFetches.mu.Lock()
-	defer c.delayedFetches.mu.Unlock()
-	c.delayedFetches.Wake(func(p *Delayed) bool { return c.notifyIfReady(p, onReady) })
+func (r *Replica) TakeReadyDelayedFetches(onReady func(*Delayed)) {
+	r.delayedFetches.mu.Lock()
+	defer r.delayedFetches.mu.Unlock()
+	r.delayedFetches.Wake(func(p *Delayed) bool { return r.notifyIfReady(p, onReady) })
 }
 
 // Waiting returns a copy of the wait list.
-func (c *Replica) Waiting() []*Delayed {
-	c.delayedFetches.mu.Lock()
-	defer c.delayedFetches.mu.Unlock()
-	return slices.Clone(c.delayedFetches.All())
+func (r *Replica) Waiting() []*Delayed {
+	r.delayedFetches.mu.Lock()
+	defer r.delayedFetches.mu.Unlock()
+	return slices.Clone(r.delayedFetches.All())
 }

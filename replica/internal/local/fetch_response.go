@@ -42,31 +42,31 @@ type gatheredBatches struct {
 // HandleFetch has the leader validate one partition of a follower's fetch, and stores the result in
 // s. The owner calls it. It returns the replica's current role and the validation result, which is
 // nil if the replica is not the leader.
-func (c *Replica) HandleFetch(now time.Time, from partition.BrokerID, n replica.FetchNumber, req *replica.FetchPartition, s *replica.Served) (*Role, *replica.FetchVerdict) {
-	role := c.Role()
+func (r *Replica) HandleFetch(now time.Time, from partition.BrokerID, n replica.FetchNumber, req *replica.FetchPartition, s *replica.Served) (*Role, *replica.FetchVerdict) {
+	role := r.Role()
 	s.Answer.Code = partition.NotLeader
-	if c.Lost.Load() || c.State == nil {
+	if r.Unusable.Load() || r.State == nil {
 		return role, nil
 	}
-	if c.Leader == nil {
-		s.Answer = replica.NotLeading(c.State.Epoch, *req)
+	if r.Leader == nil {
+		s.Answer = replica.NotLeading(r.State.Epoch, *req)
 		return role, nil
 	}
 	// Trim reports a deletion only after it has removed the segments, but View shows it before. A
 	// verdict with the old start would make every fetch until then find an update, and not wait.
-	c.reportPartlyDeletedBatch(now)
-	e, end, known := c.Log.EndOf(req.LastEpoch)
-	v := c.Step(now, replica.Fetched{
+	r.reportPartlyDeletedBatch(now)
+	e, end, known := r.Log.EndOf(req.LastEpoch)
+	v := r.Step(now, replica.Fetched{
 		From: from, BrokerEpoch: n.Broker, Sequence: n.Sequence, Partition: *req,
-		LogEpoch: e, LogEnd: end, Known: known, LogStart: c.Log.Start(),
+		LogEpoch: e, LogEnd: end, Known: known, LogStart: r.Log.Start(),
 	}).Fetch
 	if v == nil {
 		return role, nil
 	}
 	s.SetValidationResult(v)
-	s.MayDeferHighWatermark = c.Leader != nil && c.Leader.MayDeferHighWatermark(from, req, v)
+	s.MayDeferHighWatermark = r.Leader != nil && r.Leader.MayDeferHighWatermark(from, req, v)
 	if req.MaxBytes != 0 && (v.Read || v.Diverging) {
-		c.RemoveOlderFetch(from, n)
+		r.RemoveOlderFetch(from, n)
 	}
 	return role, v
 }
@@ -196,16 +196,16 @@ func (p *Part) readErrorCode(err error) partition.Code {
 // ReadFault reports a failed read to the host and returns the code for the requester. If the log is
 // damaged and another replica can take over, the code is NotLeader, so that the requester retries
 // there.
-func (c *Replica) ReadFault(from log.Offset, err error) partition.Code {
+func (r *Replica) ReadFault(from log.Offset, err error) partition.Code {
 	if errors.Is(err, errBatchChanged) {
 		return partition.NotAvailable
 	}
-	c.host.Unread(from, err)
+	r.host.ReadFailed(from, err)
 	if !log.Unreadable(err) {
 		return replica.ReadCode(err)
 	}
-	c.host.Damaged(err)
-	if !c.soleISRMember.Load() {
+	r.host.Damaged(err)
+	if !r.soleISRMember.Load() {
 		return partition.NotLeader
 	}
 	return partition.CorruptBatch // no other replica can take over

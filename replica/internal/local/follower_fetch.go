@@ -11,27 +11,27 @@ import (
 // NextFetch returns the replica's part of the fetch with the given sequence number, or false for ok
 // if it must not fetch from leader now. incremental is the result of
 // [replica.Follower.CanFetchIncrementally] for start, which is the leader's log start.
-func (c *Replica) NextFetch(now time.Time, leader partition.BrokerID, sequence int64, maxBytes int32, start log.Offset) (part replica.FetchPartition, ok, incremental bool) {
-	if c.Lost.Load() || c.Follower == nil || c.State.Leader != leader {
+func (r *Replica) NextFetch(now time.Time, leader partition.BrokerID, sequence int64, maxBytes int32, start log.Offset) (part replica.FetchPartition, ok, incremental bool) {
+	if r.Unusable.Load() || r.Follower == nil || r.State.Leader != leader {
 		return part, false, false
 	}
-	part, ok = c.Follower.Request(now, sequence, maxBytes)
-	part.Behind = c.Behind.Load()
-	return part, ok, ok && c.Follower.CanFetchIncrementally(now, start)
+	part, ok = r.Follower.Request(now, sequence, maxBytes)
+	part.Behind = r.Behind.Load()
+	return part, ok, ok && r.Follower.CanFetchIncrementally(now, start)
 }
 
 // HandleFetchResponse passes the follower the leader's response to the fetch with the given
 // sequence number, and executes the output.
-func (c *Replica) HandleFetchResponse(now time.Time, sequence int64, req replica.FetchPartition, a replica.FetchAnswer, data []byte) replica.Output {
-	if c.Lost.Load() || c.Follower == nil {
+func (r *Replica) HandleFetchResponse(now time.Time, sequence int64, req replica.FetchPartition, a replica.FetchAnswer, data []byte) replica.Output {
+	if r.Unusable.Load() || r.Follower == nil {
 		return replica.Output{}
 	}
 	in := replica.Answered{Sequence: sequence, Request: req, Answer: a, Data: data, OwnEpoch: log.NoEpoch}
 	if a.Diverging {
-		in.OwnEpoch, in.OwnEnd, in.OwnKnown = c.Log.EndOf(a.DivergingEpoch)
+		in.OwnEpoch, in.OwnEnd, in.OwnKnown = r.Log.EndOf(a.DivergingEpoch)
 	}
-	if len(data) > 0 && (a.FirstRecordStoredAt != 0 || c.retention.followerCatchingUp) {
-		return c.handleResponseWithStorageTimes(now, in)
+	if len(data) > 0 && (a.FirstRecordStoredAt != 0 || r.retention.followerCatchingUp) {
+		return r.handleResponseWithStorageTimes(now, in)
 	}
-	return c.Step(now, in)
+	return r.Step(now, in)
 }

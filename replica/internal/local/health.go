@@ -69,7 +69,7 @@ func (h *Health) MarkDamagePersisted() { h.damage.Load().persisted = true }
 // after each chunk, and stops if pause returns an error. whole reports whether the entire log was
 // read, and verified whether that clears a replica that was marked damaged. Scrub runs off the
 // owner goroutine.
-func (c *Replica) Scrub(buf []byte, pause func() error) (whole, verified bool, err error) {
-	target := scrub.Replica{Log: c.Log, Health: &c.Health, Damaged: c.host.Damaged}
+func (r *Replica) Scrub(buf []byte, pause func() error) (whole, verified bool, err error) {
+	target := scrub.Replica{Log: r.Log, Health: &r.Health, Damaged: r.host.Damaged}
 	return target.Scrub(0, buf, func(log.Offset) error { return pause() })
 }

@@ -23,11 +23,11 @@ func TestHighWatermarkIsCheckpointedOnlyIfItRisesInReplicatedPartition(t *testin
 		{"lower", 2, 4, 0},
 		{"single replica", 1, 6, 0},
 	} {
-		c := newRetentionFixture(t).assign(testNow, assignment(1, 1, test.replicas))
-		c.High.Store(5)
-		c.setHighWatermark(test.high)
-		require.Equal(t, test.high, c.HighWatermark(), test.name)
-		checkpointed, _ := c.checkpointedHighWatermark.Load()
+		r := newRetentionFixture(t).assign(testNow, assignment(1, 1, test.replicas))
+		r.High.Store(5)
+		r.setHighWatermark(test.high)
+		require.Equal(t, test.high, r.HighWatermark(), test.name)
+		checkpointed, _ := r.checkpointedHighWatermark.Load()
 		require.Equal(t, test.want, checkpointed, test.name)
 	}
 }
@@ -54,13 +54,13 @@ func TestFollowerBacksUpCommittedRecordsThatLeaderLacks(t *testing.T) {
 			a := assignment(2, 2, 2)
 			a.State.ISR = []partition.BrokerID{2}
 			a.State.LossyEpoch = test.lossyEpoch
-			c := f.assign(testNow, a)
-			c.checkpointedHighWatermark.Raise(test.committed, &partition.State{Epoch: 1})
+			r := f.assign(testNow, a)
+			r.checkpointedHighWatermark.Raise(test.committed, &partition.State{Epoch: 1})
 
 			request := f.nextFetch(testNow)
 			response := replica.FetchAnswer{Diverging: true, DivergingEpoch: 1, DivergingEnd: test.divergedAt}
-			c.HandleFetchResponse(testNow, f.sequence, request, response, nil)
-			require.LessOrEqual(t, c.Log.End(), test.divergedAt)
+			r.HandleFetchResponse(testNow, f.sequence, request, response, nil)
+			require.LessOrEqual(t, r.Log.End(), test.divergedAt)
 			require.Equal(t, test.want, f.tailBackupOffsets())
 		})
 	}

@@ -26,20 +26,20 @@ func TestSegmentWithDeletedRecordsIsClosedAfterAnHour(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			f := newRetentionFixture(t, 1, 3)
 			f.replica.SetTopicConfig(test.topic)
-			c := f.follow(testNow)
-			require.NoError(t, c.Trim(test.deleteBefore))
+			r := f.follow(testNow)
+			require.NoError(t, r.Trim(test.deleteBefore))
 			rollsAt := func(now time.Time) bool {
-				c.TrackRecordStorageTimes(now)
+				r.TrackRecordStorageTimes(now)
 				f.appendBatch(1)
-				return c.Log.ActiveSegmentBase() > 1
+				return r.Log.ActiveSegmentBase() > 1
 			}
 			if test.rollAge == 0 {
-				require.Zero(t, c.NextCleanup(testNow))
+				require.Zero(t, r.NextCleanup(testNow))
 				require.False(t, rollsAt(testNow.Add(24*time.Hour)))
 				return
 			}
 			due := testNow.Add(test.rollAge)
-			require.WithinDuration(t, due, c.NextCleanup(testNow), time.Millisecond)
+			require.WithinDuration(t, due, r.NextCleanup(testNow), time.Millisecond)
 			require.False(t, rollsAt(due.Add(-time.Millisecond)))
 			require.True(t, rollsAt(due))
 		})

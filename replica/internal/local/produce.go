@@ -60,86 +60,86 @@ type waitingProducers struct {
 
 // Produce appends a producer's batch or a coordinator's marker. The owner calls it, and completes
 // waiting requests afterwards. Every error code except StorageFailed guarantees that nothing was written.
-func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
-	if c.Leader == nil {
+func (r *Replica) Produce(now time.Time, p *Producer) partition.Code {
+	if r.Leader == nil {
 		return partition.NotLeader // also after a disk failure
 	}
-	if code := c.Leader.Admit(p.Epoch, p.Acks); code != partition.OK {
+	if code := r.Leader.Admit(p.Epoch, p.Acks); code != partition.OK {
 		return code
 	}
-	p.Epoch = c.Leader.Epoch()
+	p.Epoch = r.Leader.Epoch()
 	switch {
-	case p.ExpectedEnd != nil && *p.ExpectedEnd != c.Log.End():
-		c.awaitCommitOfLogEnd(p)
+	case p.ExpectedEnd != nil && *p.ExpectedEnd != r.Log.End():
+		r.awaitCommitOfLogEnd(p)
 		return partition.OK
-	case p.ExpectedEnd != nil && len(c.Log.OpenTransactions()) > 0:
+	case p.ExpectedEnd != nil && len(r.Log.OpenTransactions()) > 0:
 		// The sender cannot have read the undecided records. Their marker will move the end, and a
 		// retry then gets the conflict.
 		return partition.NotAvailable
 	case len(p.Batch) >= log.BatchOverhead && p.Batch.Transactional():
 		if m, ok := p.Batch.Marker(); ok {
-			return c.writeMarker(now, p, m)
+			return r.writeMarker(now, p, m)
 		}
-		if code := c.admitTransactionalBatch(now, p); code != partition.OK {
+		if code := r.admitTransactionalBatch(now, p); code != partition.OK {
 			return code
 		}
 	}
-	at, appendTime, err := c.appendWithTimestamps(now, p)
+	at, appendTime, err := r.appendWithTimestamps(now, p)
 	if err != nil {
-		code := c.handleAppendError(err)
+		code := r.handleAppendError(err)
 		if code == partition.OutOfSequence || code == partition.UnknownProducer {
-			p.Early = c.waitingProducers.outOfOrder.Wait(p.Batch, p)
+			p.Early = r.waitingProducers.outOfOrder.Wait(p.Batch, p)
 		}
 		return code
 	}
 	p.First, p.End, p.AppendTime = at.First, at.End, appendTime
-	if next, ok := c.waitingProducers.outOfOrder.Next(p.Batch); ok {
+	if next, ok := r.waitingProducers.outOfOrder.Next(p.Batch); ok {
 		next.Done(partition.OK)
 	}
 	if !at.Known {
-		c.host.Appended(p.Batch, at)
-		c.rememberOpener(p, at.First)
+		r.host.Appended(p.Batch, at)
+		r.rememberOpener(p, at.First)
 	}
 	p.Batch = nil // the caller may reuse the buffer
 	switch {
 	case p.Acks == partition.AcksAll:
-		c.waitingProducers.awaitingCommit = p.insertInto(c.waitingProducers.awaitingCommit)
-	case c.WaitsAfterAppend(p.Acks):
-		c.waitingProducers.awaitingFlush = p.insertInto(c.waitingProducers.awaitingFlush)
+		r.waitingProducers.awaitingCommit = p.insertInto(r.waitingProducers.awaitingCommit)
+	case r.WaitsAfterAppend(p.Acks):
+		r.waitingProducers.awaitingFlush = p.insertInto(r.waitingProducers.awaitingFlush)
 	}
 	if !at.Known {
-		c.Step(now, replica.Appended{End: p.End})
-		c.FlushInline(now)
+		r.Step(now, replica.Appended{End: p.End})
+		r.FlushInline(now)
 	}
 	return partition.OK
 }
 
 // handleAppendError reacts to a failed or full disk, and returns the code for the producer.
-func (c *Replica) handleAppendError(err error) partition.Code {
+func (r *Replica) handleAppendError(err error) partition.Code {
 	if errors.Is(err, ErrFollowerFull) {
 		return partition.DiskFull
 	}
 	code := replica.WriteCode(err)
 	switch code {
 	case partition.StorageFailed:
-		c.Fail(err)
+		r.Fail(err)
 	case partition.DiskFull:
-		c.host.NoRoom(false)
+		r.host.DiskFull(false)
 	default:
 	}
 	return code
 }
 
 // awaitCommitOfLogEnd makes p wait until the log is committed up to its present end.
-func (c *Replica) awaitCommitOfLogEnd(p *Producer) {
-	p.First, p.End, p.AppendTime, p.Batch = c.Log.End(), c.Log.End(), 0, nil
-	c.waitingProducers.awaitingCommit = p.insertInto(c.waitingProducers.awaitingCommit)
+func (r *Replica) awaitCommitOfLogEnd(p *Producer) {
+	p.First, p.End, p.AppendTime, p.Batch = r.Log.End(), r.Log.End(), 0, nil
+	r.waitingProducers.awaitingCommit = p.insertInto(r.waitingProducers.awaitingCommit)
 }
 
 // WaitsAfterAppend reports whether a producer with these acks has to wait for a commit or a flush
 // after the append.
-func (c *Replica) WaitsAfterAppend(acks partition.Acks) bool {
-	return acks == partition.AcksAll || acks == partition.AcksLeader && c.Topic.Durability == partition.Synced
+func (r *Replica) WaitsAfterAppend(acks partition.Acks) bool {
+	return acks == partition.AcksAll || acks == partition.AcksLeader && r.Topic.Durability == partition.Synced
 }
 
 // insertInto inserts p into waiters, which is sorted by End.
@@ -152,38 +152,38 @@ func (p *Producer) insertInto(waiters []*Producer) []*Producer {
 }
 
 // Withdraw removes a producer that has stopped waiting.
-func (c *Replica) Withdraw(p *Producer) {
+func (r *Replica) Withdraw(p *Producer) {
 	same := func(other *Producer) bool { return other == p }
-	c.waitingProducers.awaitingCommit = slices.DeleteFunc(c.waitingProducers.awaitingCommit, same)
-	c.waitingProducers.awaitingFlush = slices.DeleteFunc(c.waitingProducers.awaitingFlush, same)
-	c.waitingProducers.outOfOrder.Leave(p)
+	r.waitingProducers.awaitingCommit = slices.DeleteFunc(r.waitingProducers.awaitingCommit, same)
+	r.waitingProducers.awaitingFlush = slices.DeleteFunc(r.waitingProducers.awaitingFlush, same)
+	r.waitingProducers.outOfOrder.Leave(p)
 }
 
 // HasProducers reports whether any producer is waiting for a commit or a flush.
-func (c *Replica) HasProducers() bool {
-	return len(c.waitingProducers.awaitingCommit)+len(c.waitingProducers.awaitingFlush) > 0
+func (r *Replica) HasProducers() bool {
+	return len(r.waitingProducers.awaitingCommit)+len(r.waitingProducers.awaitingFlush) > 0
 }
 
 // AnswerProducers completes the producers whose batch is below the high watermark, or below the
 // flushed offset if they wait only for the leader. The host calls it after each input.
-func (c *Replica) AnswerProducers() {
-	if c.Leader == nil {
+func (r *Replica) AnswerProducers() {
+	if r.Leader == nil {
 		return
 	}
-	if len(c.waitingProducers.awaitingCommit) > 0 {
-		c.waitingProducers.awaitingCommit = completeProducersUpTo(c.waitingProducers.awaitingCommit, c.HighWatermark(), c.Leader.CommitCode())
+	if len(r.waitingProducers.awaitingCommit) > 0 {
+		r.waitingProducers.awaitingCommit = completeProducersUpTo(r.waitingProducers.awaitingCommit, r.HighWatermark(), r.Leader.CommitCode())
 	}
-	if len(c.waitingProducers.awaitingFlush) > 0 {
-		c.waitingProducers.awaitingFlush = completeProducersUpTo(c.waitingProducers.awaitingFlush, c.Log.Flushed(), partition.OK)
+	if len(r.waitingProducers.awaitingFlush) > 0 {
+		r.waitingProducers.awaitingFlush = completeProducersUpTo(r.waitingProducers.awaitingFlush, r.Log.Flushed(), partition.OK)
 	}
 }
 
 // failProducers completes all waiting producers with code. Those in the reorder buffer get
 // NotLeader, because their batches were not written.
-func (c *Replica) failProducers(code partition.Code) {
-	c.waitingProducers.awaitingCommit = completeProducersUpTo(c.waitingProducers.awaitingCommit, math.MaxInt64, code)
-	c.waitingProducers.awaitingFlush = completeProducersUpTo(c.waitingProducers.awaitingFlush, math.MaxInt64, code)
-	for _, p := range c.waitingProducers.outOfOrder.All() {
+func (r *Replica) failProducers(code partition.Code) {
+	r.waitingProducers.awaitingCommit = completeProducersUpTo(r.waitingProducers.awaitingCommit, math.MaxInt64, code)
+	r.waitingProducers.awaitingFlush = completeProducersUpTo(r.waitingProducers.awaitingFlush, math.MaxInt64, code)
+	for _, p := range r.waitingProducers.outOfOrder.All() {
 		p.Done(partition.NotLeader)
 	}
 }

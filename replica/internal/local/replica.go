@@ -20,24 +20,24 @@ import (
 // replica calls these methods is part of the protocol. Unless a method's comment says otherwise, it
 // must not block or call back into the replica.
 type Host interface {
-	// Cuts is called before the log is truncated, and Resets before it is discarded and restarted
+	// WillTruncate is called before the log is truncated, and WillReset before it is discarded and restarted
 	// at an offset. Wrote is called with the result after either of them, and after a follower's
 	// append.
-	Cuts(to log.Offset, lossy bool)
-	Resets(to log.Offset)
+	WillTruncate(to log.Offset, lossy bool)
+	WillReset(to log.Offset)
 	Wrote(batches []byte, err error)
 
-	// Work runs do in the background, off the replica's owner goroutine.
-	Work(do func())
-	// Own runs do on the replica's owner goroutine, and then completes the requests that are ready.
+	// RunInBackground runs do in the background, off the replica's owner goroutine.
+	RunInBackground(do func())
+	// RunAsOwner runs do on the replica's owner goroutine, and then completes the requests that are ready.
 	// do may call the replica.
-	Own(do func(now time.Time))
-	// OwnWithoutDisk is a cheaper form of Own, for work that makes no disk call.
-	OwnWithoutDisk(do func(now time.Time))
+	RunAsOwner(do func(now time.Time))
+	// RunAsOwnerWithoutDisk is a cheaper form of RunAsOwner, for work that makes no disk call.
+	RunAsOwnerWithoutDisk(do func(now time.Time))
 	// Flushing is called before a flush, and done after it. Flushes may overlap.
 	Flushing() (done func())
-	// Due requests a call of [Replica.FlushDirty] within a second.
-	Due()
+	// RequestFlush requests a call of [Replica.FlushDirty] within a second.
+	RequestFlush()
 	// Trim calls [Replica.Trim] in the background.
 	Trim(start log.Offset)
 	// Roll has the owner goroutine start a new segment, and waits for it. It returns false if no
@@ -45,9 +45,9 @@ type Host interface {
 	Roll() bool
 	// Trimmed reports that records were deleted. before is the previous log start.
 	Trimmed(before log.Offset)
-	// Keeps reports an error that prevented records from being deleted. step names the operation
+	// DeletionFailed reports an error that prevented records from being deleted. step names the operation
 	// that failed.
-	Keeps(step string, err error)
+	DeletionFailed(step string, err error)
 
 	// Propose sends an ISR change to the controller.
 	Propose(alter replica.AlterISR)
@@ -57,18 +57,18 @@ type Host interface {
 	// Ack sends the leader the log's flushed offset. Fetch triggers an immediate fetch.
 	Ack()
 	Fetch()
-	// Halts reports that the replica has stopped fetching until it has left the ISR and the ELR.
-	Halts(err error)
-	// Waits reports that the follower is backing off, because a fetch response was invalid or could
+	// FetchHalted reports that the replica has stopped fetching until it has left the ISR and the ELR.
+	FetchHalted(err error)
+	// FetchRejected reports that the follower is backing off, because a fetch response was invalid or could
 	// not be applied to the log.
-	Waits(err error)
+	FetchRejected(err error)
 	// CaughtUp requests a call of [Replica.ClearBehind].
 	CaughtUp()
 
-	// Begins reports the result of starting a leader epoch in the log. If err is nil, Leads is
+	// EpochStarted reports the result of starting a leader epoch in the log. If err is nil, BecameLeader is
 	// called next.
-	Begins(err error)
-	Leads()
+	EpochStarted(err error)
+	BecameLeader()
 	// ClaimSpace may deny b, the batch of p, disk space that the log would grant. ReleaseSpace ends a
 	// claim once the batch has been appended.
 	ClaimSpace(p *Producer, b log.Batch) (claimed int, err error)
@@ -95,11 +95,11 @@ type Host interface {
 	// replica keeps the records from there to to, although they have expired. KeepUnread may block.
 	KeepUnread(from, to log.Offset) log.Offset
 
-	// Unread reports that a read at offset from has failed.
-	Unread(from log.Offset, err error)
-	// NoRoom reports that the disk is full. behind is true if the replica is being rebuilt or is not in
+	// ReadFailed reports that a read at offset from has failed.
+	ReadFailed(from log.Offset, err error)
+	// DiskFull reports that the disk is full. behind is true if the replica is being rebuilt or is not in
 	// the ISR, so that it may have quarantined segments.
-	NoRoom(behind bool)
+	DiskFull(behind bool)
 	// Damaged reports that part of the log is corrupt or unreadable.
 	Damaged(err error)
 	// Offline shuts the broker down because its disk cannot be trusted. Down reports whether that
@@ -134,14 +134,14 @@ type Replica struct {
 	Leader   *replica.Leader   // nil unless the replica is the leader
 	Follower *replica.Follower // nil unless the replica is a follower
 
-	High   atomic.Int64 // the high watermark
-	Behind atomic.Bool  // datadir.Label.Behind: new or rebuilt, and not caught up since
-	Since  atomic.Int64 // datadir.Label.Since; see replica.Assignment.Outdated
-	Spoke  atomic.Int64 // the latest epoch in which the replica was leader or follower, or NoEpoch
-	Stuck  atomic.Bool  // fetching has stopped until the replica has left the ISR and the ELR
-	Lost   atomic.Bool  // the log must no longer be used
-	Noted  atomic.Int64 // the highest flushed offset that Flushed has passed to the current Leader
-	Health Health
+	High            atomic.Int64 // the high watermark
+	Behind          atomic.Bool  // datadir.Label.Behind: new or rebuilt, and not caught up since
+	Since           atomic.Int64 // datadir.Label.Since; see replica.Assignment.Outdated
+	LastRoleEpoch   atomic.Int64 // the latest epoch in which the replica was leader or follower, or NoEpoch
+	Halted          atomic.Bool  // fetching has stopped until the replica has left the ISR and the ELR
+	Unusable        atomic.Bool  // the log must no longer be used
+	ReportedFlushed atomic.Int64 // the highest flushed offset that Flushed has passed to the current Leader
+	Health          Health
 
 	label labelState
 
@@ -172,262 +172,262 @@ type Replica struct {
 }
 
 // Init initializes the replica from the state found on disk.
-func (c *Replica) Init(cfg Config, host Host, f datadir.Found) {
-	c.cfg, c.host = cfg, host
-	c.ID, c.Topic, c.Path, c.Log = f.ID, f.Topic, f.Path, f.Log
-	c.journal = journal.MemberOf(cfg.Dir.Journal(), f.Log)
-	c.endRoundFunc = c.endRound
-	c.reportFlushedFunc = c.reportFlushed
-	c.SetTopicConfig(f.Topic)
-	c.High.Store(int64(f.Log.Start()))
-	c.Spoke.Store(int64(log.NoEpoch))
-	c.checkpointedHighWatermark = cfg.Dir.HighWatermarkCheckpoint(f.ID)
-	c.initLabel(f.Label)
-	c.Retire()
+func (r *Replica) Init(cfg Config, host Host, f datadir.Found) {
+	r.cfg, r.host = cfg, host
+	r.ID, r.Topic, r.Path, r.Log = f.ID, f.Topic, f.Path, f.Log
+	r.journal = journal.MemberOf(cfg.Dir.Journal(), f.Log)
+	r.endRoundFunc = r.endRound
+	r.reportFlushedFunc = r.reportFlushed
+	r.SetTopicConfig(f.Topic)
+	r.High.Store(int64(f.Log.Start()))
+	r.LastRoleEpoch.Store(int64(log.NoEpoch))
+	r.checkpointedHighWatermark = cfg.Dir.HighWatermarkCheckpoint(f.ID)
+	r.initLabel(f.Label)
+	r.Retire()
 	if f.Damage != nil {
-		c.Health.damage.Store(&logDamage{err: f.Damage, persisted: true})
+		r.Health.damage.Store(&logDamage{err: f.Damage, persisted: true})
 	}
 }
 
 // HighWatermark returns the offset below which this replica knows all records to be committed.
-func (c *Replica) HighWatermark() log.Offset { return log.Offset(c.High.Load()) }
+func (r *Replica) HighWatermark() log.Offset { return log.Offset(r.High.Load()) }
 
 // Assign gives the replica the role that the latest metadata assigns to it, and reports whether it
 // started a new role or ended the old one.
-func (c *Replica) Assign(now time.Time, a *replica.Assignment) bool {
-	if a.Registered && !c.retention.storageTimesLoaded.Load() {
-		c.loadRecordStorageTimes(now)
+func (r *Replica) Assign(now time.Time, a *replica.Assignment) bool {
+	if a.Registered && !r.retention.storageTimesLoaded.Load() {
+		r.loadRecordStorageTimes(now)
 	}
-	c.applySegmentAge(now)
-	c.setRestoring(now, a.Restoring)
-	transition := a.RoleTransition(c.cfg.Self, c.State, c.Leader != nil, c.Follower != nil)
+	r.applySegmentAge(now)
+	r.setRestoring(now, a.Restoring)
+	transition := a.RoleTransition(r.cfg.Self, r.State, r.Leader != nil, r.Follower != nil)
 	switch transition {
 	case replica.Ignore:
 		return false
 	case replica.Stay:
-		c.setPartitionState(a.State)
+		r.setPartitionState(a.State)
 		return false
 	case replica.Update:
-		c.setPartitionState(a.State)
-		c.Step(now, replica.MetadataChanged{State: *a.State, MinISR: a.MinISR, Peers: a.Peers, Substitutes: a.Substitutes})
-		if c.Follower != nil && c.Follower.Failed() == nil {
-			c.Stuck.Store(false) // the replica has left the ISR and the ELR and can fetch again
+		r.setPartitionState(a.State)
+		r.Step(now, replica.MetadataChanged{State: *a.State, MinISR: a.MinISR, Peers: a.Peers, Substitutes: a.Substitutes})
+		if r.Follower != nil && r.Follower.Failed() == nil {
+			r.Halted.Store(false) // the replica has left the ISR and the ELR and can fetch again
 		}
 		return false
 	case replica.Resign, replica.Lead, replica.Follow:
 	}
-	c.EndRole(partition.Resigned)
-	c.setPartitionState(a.State)
+	r.EndRole(partition.Resigned)
+	r.setPartitionState(a.State)
 	switch transition {
 	case replica.Lead:
-		c.becomeLeader(now, a)
+		r.becomeLeader(now, a)
 	case replica.Follow:
-		c.becomeFollower(now)
+		r.becomeFollower(now)
 	default:
 	}
-	c.reportPartlyDeletedBatch(now)
-	c.publishRole()
+	r.reportPartlyDeletedBatch(now)
+	r.publishRole()
 	return true
 }
 
-func (c *Replica) setPartitionState(s *partition.State) {
-	c.State = s
-	c.soleISRMember.Store(len(s.ISR) < 2)
+func (r *Replica) setPartitionState(s *partition.State) {
+	r.State = s
+	r.soleISRMember.Store(len(s.ISR) < 2)
 }
 
-func (c *Replica) becomeLeader(now time.Time, a *replica.Assignment) {
-	c.Spoke.Store(int64(a.State.Epoch))
-	err := c.Log.BeginEpoch(a.State.Epoch)
+func (r *Replica) becomeLeader(now time.Time, a *replica.Assignment) {
+	r.LastRoleEpoch.Store(int64(a.State.Epoch))
+	err := r.Log.BeginEpoch(a.State.Epoch)
 	if err == nil {
-		err = c.Log.LowerRemoved(c.Log.End()) // an unclean election may have interrupted a rebuild
+		err = r.Log.LowerRemoved(r.Log.End()) // an unclean election may have interrupted a rebuild
 	}
 	switch {
 	case err == nil:
-		c.host.Begins(nil)
+		r.host.EpochStarted(nil)
 	case log.Transient(err), errors.Is(err, log.ErrOutOfOrder): // these errors affect only this replica
-		c.host.Begins(err)
+		r.host.EpochStarted(err)
 		return
 	default:
-		c.Fail(err)
+		r.Fail(err)
 		return
 	}
-	c.Leader = replica.NewLeader(now, replica.LeaderConfig{
-		ID: c.ID, Self: c.cfg.Self, SelfEpoch: a.Self, MinISR: a.MinISR,
-		Synced: c.durability() == partition.Synced, Lag: c.cfg.Lag, Unfetched: c.cfg.Unfetched,
+	r.Leader = replica.NewLeader(now, replica.LeaderConfig{
+		ID: r.ID, Self: r.cfg.Self, SelfEpoch: a.Self, MinISR: a.MinISR,
+		Synced: r.durability() == partition.Synced, Lag: r.cfg.Lag, Unfetched: r.cfg.Unfetched,
 		State: *a.State, Peers: a.Peers, Substitutes: a.Substitutes,
-		Start: c.Log.Start(), Removed: c.Log.RemovedBelow(), End: c.Log.End(), Flushed: c.Log.Flushed(),
-		HighWatermark: c.initialHighWatermark(),
+		Start: r.Log.Start(), Removed: r.Log.RemovedBelow(), End: r.Log.End(), Flushed: r.Log.Flushed(),
+		HighWatermark: r.initialHighWatermark(),
 	})
-	c.High.Store(int64(c.Leader.HighWatermark()))
-	c.host.Leads()
+	r.High.Store(int64(r.Leader.HighWatermark()))
+	r.host.BecameLeader()
 	// Records from before this epoch count only once they are flushed locally. If the leader is the
 	// only ISR member, the Flushed step below commits them.
-	if c.Log.Flushed() < c.Log.End() {
-		c.ScheduleFlush()
+	if r.Log.Flushed() < r.Log.End() {
+		r.ScheduleFlush()
 	}
-	c.Step(now, replica.Flushed{End: c.Log.Flushed()})
+	r.Step(now, replica.Flushed{End: r.Log.Flushed()})
 	if a.State.Recovering {
-		c.Step(now, replica.Tick{}) // sends the proposal that reports the recovery
+		r.Step(now, replica.Tick{}) // sends the proposal that reports the recovery
 	}
 }
 
-func (c *Replica) becomeFollower(now time.Time) {
-	c.Spoke.Store(int64(c.State.Epoch))
-	c.Follower = replica.NewFollower(replica.FollowerConfig{
-		ID: c.ID, Self: c.cfg.Self, State: *c.State,
-		Start: c.Log.Start(), Removed: c.Log.RemovedBelow(), End: c.Log.End(), Flushed: c.Log.Flushed(),
-		LastEpoch: c.Log.LastEpoch(), HighWatermark: c.HighWatermark(),
+func (r *Replica) becomeFollower(now time.Time) {
+	r.LastRoleEpoch.Store(int64(r.State.Epoch))
+	r.Follower = replica.NewFollower(replica.FollowerConfig{
+		ID: r.ID, Self: r.cfg.Self, State: *r.State,
+		Start: r.Log.Start(), Removed: r.Log.RemovedBelow(), End: r.Log.End(), Flushed: r.Log.Flushed(),
+		LastEpoch: r.Log.LastEpoch(), HighWatermark: r.HighWatermark(),
 	})
-	if c.Log.Flushed() < c.Log.End() {
-		c.ScheduleFlush()
+	if r.Log.Flushed() < r.Log.End() {
+		r.ScheduleFlush()
 	}
-	c.host.Follow(now, c.State.Leader)
+	r.host.Follow(now, r.State.Leader)
 }
 
 // EndRole ends the current role. Producers that are still waiting for a commit or a flush fail with
 // code.
-func (c *Replica) EndRole(code partition.Code) {
-	c.AnswerProducers() // writes that are already committed succeed despite the role change
-	c.host.Unfollow()
-	c.Leader, c.Follower = nil, nil
-	c.transactions.reset()
-	c.Stuck.Store(false)
-	c.Noted.Store(0)
-	c.label.flushPending = false // the next leader may have the log truncated
-	c.failProducers(code)
+func (r *Replica) EndRole(code partition.Code) {
+	r.AnswerProducers() // writes that are already committed succeed despite the role change
+	r.host.Unfollow()
+	r.Leader, r.Follower = nil, nil
+	r.transactions.reset()
+	r.Halted.Store(false)
+	r.ReportedFlushed.Store(0)
+	r.label.flushPending = false // the next leader may have the log truncated
+	r.failProducers(code)
 }
 
 // Fail takes the replica out of service after a storage failure, and shuts the broker down.
-func (c *Replica) Fail(err error) {
-	c.Lost.Store(true)
-	c.EndRole(partition.StorageFailed)
-	c.host.Offline(err)
+func (r *Replica) Fail(err error) {
+	r.Unusable.Store(true)
+	r.EndRole(partition.StorageFailed)
+	r.host.Offline(err)
 }
 
 // Step passes one input to the state machine of the current role and executes its output.
-func (c *Replica) Step(now time.Time, in replica.Input) replica.Output {
+func (r *Replica) Step(now time.Time, in replica.Input) replica.Output {
 	var out replica.Output
 	switch {
-	case c.Leader != nil:
-		out = c.Leader.Step(now, in)
-	case c.Follower != nil:
-		out = c.Follower.Step(now, in)
+	case r.Leader != nil:
+		out = r.Leader.Step(now, in)
+	case r.Follower != nil:
+		out = r.Follower.Step(now, in)
 	default:
 		return out
 	}
-	c.Apply(now, out)
+	r.Apply(now, out)
 	return out
 }
 
 // Apply executes a state machine's output in order: disk writes, high watermark, messages. Waiting
 // requests come last, and the host completes them after each input.
-func (c *Replica) Apply(now time.Time, out replica.Output) {
-	if !c.applyLogWrite(now, out) {
+func (r *Replica) Apply(now time.Time, out replica.Output) {
+	if !r.applyLogWrite(now, out) {
 		return
 	}
 	if out.Moved {
 		high := out.HighWatermark
-		if c.Follower != nil {
-			high = c.Follower.HighWatermark() // the result of the write may have changed it
+		if r.Follower != nil {
+			high = r.Follower.HighWatermark() // the result of the write may have changed it
 		}
-		c.setHighWatermark(high)
+		r.setHighWatermark(high)
 	}
 	if out.Start != nil {
-		c.host.Trim(*out.Start)
+		r.host.Trim(*out.Start)
 	}
 	if out.Propose != nil {
-		c.host.Propose(*out.Propose)
+		r.host.Propose(*out.Propose)
 	}
 	if out.Ack {
-		c.host.Ack()
+		r.host.Ack()
 	}
 	if out.Left {
-		c.host.Fetch()
+		r.host.Fetch()
 	}
 	if out.CaughtUp {
-		c.handleCatchUpConfirmation()
+		r.handleCatchUpConfirmation()
 	}
 	switch {
 	case out.Fail != nil:
-		c.Stuck.Store(true)
-		c.host.Halts(out.Fail)
+		r.Halted.Store(true)
+		r.host.FetchHalted(out.Fail)
 	case out.Fault != nil:
-		c.host.Waits(out.Fault)
+		r.host.FetchRejected(out.Fault)
 	}
 }
 
 // applyLogWrite executes the output's disk write, and reports whether it succeeded or was rejected
 // without harm. After any other failure the state machine and the disk disagree, so the broker goes
 // offline and no more inputs are stepped.
-func (c *Replica) applyLogWrite(now time.Time, out replica.Output) bool {
+func (r *Replica) applyLogWrite(now time.Time, out replica.Output) bool {
 	if out.Truncate == nil && out.Reset == nil && len(out.Append) == 0 {
 		return true
 	}
-	err := c.writeToLog(out)
-	c.host.Wrote(out.Append, err)
+	err := r.writeToLog(out)
+	r.host.Wrote(out.Append, err)
 	switch {
 	case err == nil:
 	case replica.WriteCode(err) == partition.StorageFailed:
-		c.Fail(err)
+		r.Fail(err)
 		return false
 	case len(out.Append) == 0 && errors.Is(err, log.ErrCorrupt):
-		c.host.Damaged(err) // the data before the truncation point is corrupt
+		r.host.Damaged(err) // the data before the truncation point is corrupt
 	case log.NoRoom(err):
-		c.host.NoRoom(c.Behind.Load() || !slices.Contains(c.State.ISR, c.cfg.Self))
+		r.host.DiskFull(r.Behind.Load() || !slices.Contains(r.State.ISR, r.cfg.Self))
 	}
-	if c.host.Down() {
+	if r.host.Down() {
 		return false
 	}
-	if c.Follower != nil { // if the write was rejected, the follower backs off and fetches again
-		c.Apply(now, c.Follower.Step(now, replica.LogWritten{
-			Start: c.Log.Start(), End: c.Log.End(), Flushed: c.Log.Flushed(), LastEpoch: c.Log.LastEpoch(),
-			Removed: c.Log.RemovedBelow(),
+	if r.Follower != nil { // if the write was rejected, the follower backs off and fetches again
+		r.Apply(now, r.Follower.Step(now, replica.LogWritten{
+			Start: r.Log.Start(), End: r.Log.End(), Flushed: r.Log.Flushed(), LastEpoch: r.Log.LastEpoch(),
+			Removed: r.Log.RemovedBelow(),
 		}))
 	}
 	if len(out.Append) > 0 {
-		c.flushAppended(now)
+		r.flushAppended(now)
 	}
-	return !c.host.Down()
+	return !r.host.Down()
 }
 
-func (c *Replica) writeToLog(out replica.Output) error {
+func (r *Replica) writeToLog(out replica.Output) error {
 	if out.Truncate != nil || out.Reset != nil {
-		return c.truncateOrReset(out)
+		return r.truncateOrReset(out)
 	}
 	if out.Lower != nil {
-		if err := c.Log.LowerRemoved(*out.Lower); err != nil {
+		if err := r.Log.LowerRemoved(*out.Lower); err != nil {
 			return err
 		}
 	}
-	_, err := c.Log.ReplicateChecked(out.Append)
+	_, err := r.Log.ReplicateChecked(out.Append)
 	return err
 }
 
 // truncateOrReset executes the output's Truncate or Reset.
-func (c *Replica) truncateOrReset(out replica.Output) error {
-	saved, err := c.backUpCommittedRecordsBeforeTruncation()
+func (r *Replica) truncateOrReset(out replica.Output) error {
+	saved, err := r.backUpCommittedRecordsBeforeTruncation()
 	switch {
 	case err != nil:
 	case out.Truncate != nil:
-		c.host.Cuts(*out.Truncate, out.Lossy && !saved)
-		err = c.Log.Truncate(*out.Truncate)
+		r.host.WillTruncate(*out.Truncate, out.Lossy && !saved)
+		err = r.Log.Truncate(*out.Truncate)
 	default:
-		err = c.resetLog(*out.Reset, out.Removed)
+		err = r.resetLog(*out.Reset, out.Removed)
 	}
 	if saved && err == nil {
-		c.checkpointedHighWatermark.Lower(c.Log.End()) // so that the loss is reported once
+		r.checkpointedHighWatermark.Lower(r.Log.End()) // so that the loss is reported once
 	}
 	return err
 }
 
-func (c *Replica) resetLog(start, removed log.Offset) error {
-	c.host.Resets(start)
-	err := c.labelAsBehind()
+func (r *Replica) resetLog(start, removed log.Offset) error {
+	r.host.WillReset(start)
+	err := r.labelAsBehind()
 	if err == nil {
-		err = c.Log.Reset(start)
+		err = r.Log.Reset(start)
 	}
 	if err == nil {
-		err = c.Log.NoteRemoved(removed)
+		err = r.Log.NoteRemoved(removed)
 	}
 	return err
 }

@@ -33,42 +33,44 @@ func (r *recordingHost) recordCall(format string, args ...any) {
 	r.calls = append(r.calls, fmt.Sprintf(format, args...))
 }
 
-func (r *recordingHost) Cuts(to log.Offset, lossy bool) {
+func (r *recordingHost) WillTruncate(to log.Offset, lossy bool) {
 	r.recordCall("truncate to %d, lossy %v", to, lossy)
 }
-func (r *recordingHost) Resets(to log.Offset) { r.recordCall("reset to %d", to) }
+func (r *recordingHost) WillReset(to log.Offset) { r.recordCall("reset to %d", to) }
 func (r *recordingHost) Wrote(batches []byte, err error) {
 	r.recordCall("wrote %v, failed %v", len(batches) > 0, err != nil)
 }
-func (r *recordingHost) Work(do func())                           { r.queuedWork = append(r.queuedWork, do) }
-func (r *recordingHost) Own(do func(time.Time))                   { do(testNow) }
-func (r *recordingHost) Due()                                     { r.recordCall("due") }
-func (r *recordingHost) Trim(start log.Offset)                    { r.recordCall("trim to %d", start) }
-func (r *recordingHost) Roll() bool                               { r.recordCall("roll"); return r.replica.Log.Roll() == nil }
-func (r *recordingHost) Trimmed(before log.Offset)                { r.recordCall("trimmed from %d", before) }
-func (r *recordingHost) Keeps(step string, err error)             { r.recordCall("keeps: %s: %v", step, err) }
+func (r *recordingHost) RunInBackground(do func())     { r.queuedWork = append(r.queuedWork, do) }
+func (r *recordingHost) RunAsOwner(do func(time.Time)) { do(testNow) }
+func (r *recordingHost) RequestFlush()                 { r.recordCall("due") }
+func (r *recordingHost) Trim(start log.Offset)         { r.recordCall("trim to %d", start) }
+func (r *recordingHost) Roll() bool                    { r.recordCall("roll"); return r.replica.Log.Roll() == nil }
+func (r *recordingHost) Trimmed(before log.Offset)     { r.recordCall("trimmed from %d", before) }
+func (r *recordingHost) DeletionFailed(step string, err error) {
+	r.recordCall("keeps: %s: %v", step, err)
+}
 func (r *recordingHost) Propose(replica.AlterISR)                 { r.recordCall("propose") }
 func (r *recordingHost) Follow(_ time.Time, l partition.BrokerID) { r.recordCall("follow %d", l) }
 func (r *recordingHost) Unfollow()                                { r.recordCall("unfollow") }
 func (r *recordingHost) Ack()                                     { r.recordCall("ack") }
 func (r *recordingHost) Fetch()                                   { r.recordCall("fetch") }
-func (r *recordingHost) Halts(error)                              { r.recordCall("halts") }
-func (r *recordingHost) Waits(error)                              { r.recordCall("waits") }
-func (r *recordingHost) Begins(err error)                         { r.recordCall("begins, failed %v", err != nil) }
-func (r *recordingHost) Leads()                                   { r.recordCall("leads") }
+func (r *recordingHost) FetchHalted(error)                        { r.recordCall("halts") }
+func (r *recordingHost) FetchRejected(error)                      { r.recordCall("waits") }
+func (r *recordingHost) EpochStarted(err error)                   { r.recordCall("begins, failed %v", err != nil) }
+func (r *recordingHost) BecameLeader()                            { r.recordCall("leads") }
 func (r *recordingHost) Appended(log.Batch, Appended)             { r.recordCall("appended") }
-func (r *recordingHost) NoRoom(bool)                              { r.recordCall("disk full") }
-func (r *recordingHost) Unread(log.Offset, error)                 { r.recordCall("unread") }
+func (r *recordingHost) DiskFull(bool)                            { r.recordCall("disk full") }
+func (r *recordingHost) ReadFailed(log.Offset, error)             { r.recordCall("unread") }
 func (r *recordingHost) Damaged(error)                            { r.recordCall("damaged") }
 func (r *recordingHost) Offline(error)                            { r.brokerOffline = true; r.recordCall("offline") }
 func (r *recordingHost) Down() bool                               { return r.brokerOffline }
 
 // runQueuedWork runs the queued background work, including any that is queued meanwhile.
-func (r *recordingHost) CaughtUp()                             { r.recordCall("caught up") }
-func (r *recordingHost) OwnWithoutDisk(do func(time.Time))     { r.Own(do) }
-func (*recordingHost) Flushing() func()                        { return func() {} }
-func (*recordingHost) OrphanAborted(log.ProducerTransaction)   {}
-func (*recordingHost) UnjoinedAborted(log.ProducerTransaction) {}
+func (r *recordingHost) CaughtUp()                                { r.recordCall("caught up") }
+func (r *recordingHost) RunAsOwnerWithoutDisk(do func(time.Time)) { r.RunAsOwner(do) }
+func (*recordingHost) Flushing() func()                           { return func() {} }
+func (*recordingHost) OrphanAborted(log.ProducerTransaction)      {}
+func (*recordingHost) UnjoinedAborted(log.ProducerTransaction)    {}
 
 func (*recordingHost) WallClock() *wallclock.Clock               { return nil }
 func (*recordingHost) Timeline(now time.Time) retention.Timeline { return retention.NewTimeline(now) }
@@ -143,12 +145,12 @@ func singleRecordBatch(at log.Offset, epoch log.Epoch) log.Batch {
 }
 
 // appendOneRecord appends one record to the leader's log and notifies its state machine.
-func appendOneRecord(t *testing.T, c *Replica) {
+func appendOneRecord(t *testing.T, r *Replica) {
 	t.Helper()
-	_, err := c.Log.Append(c.State.Epoch, singleRecordBatch(0, 0))
+	_, err := r.Log.Append(r.State.Epoch, singleRecordBatch(0, 0))
 	require.NoError(t, err)
-	c.Step(testNow, replica.Appended{End: c.Log.End()})
-	c.flushAppended(testNow)
+	r.Step(testNow, replica.Appended{End: r.Log.End()})
+	r.flushAppended(testNow)
 }
 
 func TestCommitWaitsForLeaderFlushOnlyWithSyncedDurability(t *testing.T) {
@@ -161,49 +163,49 @@ func TestCommitWaitsForLeaderFlushOnlyWithSyncedDurability(t *testing.T) {
 		{partition.Unsynced, 1, false},
 	} {
 		t.Run(fmt.Sprint(test.durability), func(t *testing.T) {
-			c, host, _ := newReplica(t, test.durability)
+			r, host, _ := newReplica(t, test.durability)
 			a := assignment(1, 1, 1)
-			require.True(t, c.Assign(testNow, &a))
+			require.True(t, r.Assign(testNow, &a))
 			require.Equal(t, []string{"unfollow", "begins, failed false", "leads"}, host.takeCalls())
-			appendOneRecord(t, c)
-			require.Equal(t, test.before, c.HighWatermark())
+			appendOneRecord(t, r)
+			require.Equal(t, test.before, r.HighWatermark())
 			require.Equal(t, test.flushes, len(host.queuedWork) > 0)
 			host.runQueuedWork()
-			require.Equal(t, log.Offset(1), c.HighWatermark())
+			require.Equal(t, log.Offset(1), r.HighWatermark())
 		})
 	}
 }
 
 func TestTopicsWithReplicatedDurabilityAreFlushedPeriodically(t *testing.T) {
-	c, host, _ := newReplica(t, partition.Replicated)
+	r, host, _ := newReplica(t, partition.Replicated)
 	a := assignment(1, 1, 1)
-	c.Assign(testNow, &a)
+	r.Assign(testNow, &a)
 	host.takeCalls()
-	appendOneRecord(t, c)
+	appendOneRecord(t, r)
 	require.Equal(t, []string{"due"}, host.takeCalls())
 	require.Empty(t, host.queuedWork)
-	c.FlushDirty()
+	r.FlushDirty()
 	host.runQueuedWork()
-	require.Equal(t, c.Log.End(), c.Log.Flushed())
-	c.FlushDirty()
+	require.Equal(t, r.Log.End(), r.Log.Flushed())
+	r.FlushDirty()
 	require.Empty(t, host.queuedWork, "there is nothing to flush any more")
 }
 
 // The order is part of the protocol: disk writes, then the high watermark, then messages.
 func TestReplicaWritesLogBeforeAdvancingHighWatermarkAndSendingMessages(t *testing.T) {
-	c, host, _ := newReplica(t, partition.Synced)
+	r, host, _ := newReplica(t, partition.Synced)
 	a := assignment(2, 1, 2)
-	c.Assign(testNow, &a)
+	r.Assign(testNow, &a)
 	require.Equal(t, []string{"unfollow", "follow 2"}, host.takeCalls())
-	require.NoError(t, c.Log.BeginEpoch(1))
+	require.NoError(t, r.Log.BeginEpoch(1))
 	start := log.Offset(0)
-	c.Apply(testNow, replica.Output{
+	r.Apply(testNow, replica.Output{
 		Append: singleRecordBatch(0, 1), Start: &start, Moved: true, HighWatermark: 0, Propose: &replica.AlterISR{}, Ack: true, Left: true,
 	})
 	require.Equal(t, []string{"wrote true, failed false", "trim to 0", "propose", "ack", "fetch"}, host.takeCalls())
-	require.Equal(t, log.Offset(1), c.Log.End())
+	require.Equal(t, log.Offset(1), r.Log.End())
 	host.runQueuedWork()
-	require.Equal(t, log.Offset(1), c.Log.Flushed())
+	require.Equal(t, log.Offset(1), r.Log.Flushed())
 }
 
 // After a storage failure the rest of the output is skipped. A full disk is not such a failure.
@@ -220,13 +222,13 @@ func TestReplicaGoesOfflineOnDiskFailureButNotOnFullDisk(t *testing.T) {
 			[]string{"wrote true, failed true", "unfollow", "offline"}, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			c, host, disk := newReplica(t, partition.Synced)
+			r, host, disk := newReplica(t, partition.Synced)
 			a := assignment(2, 1, 2)
-			c.Assign(testNow, &a)
-			require.NoError(t, c.Log.BeginEpoch(1))
+			r.Assign(testNow, &a)
+			require.NoError(t, r.Log.BeginEpoch(1))
 			host.takeCalls()
 			disk.FailNth(test.op, 1, test.cause)
-			c.Apply(testNow, replica.Output{Append: singleRecordBatch(0, 1), Ack: true})
+			r.Apply(testNow, replica.Output{Append: singleRecordBatch(0, 1), Ack: true})
 			host.runQueuedWork()
 			require.Equal(t, test.calls, host.takeCalls())
 			require.Equal(t, test.down, host.brokerOffline)
@@ -235,15 +237,15 @@ func TestReplicaGoesOfflineOnDiskFailureButNotOnFullDisk(t *testing.T) {
 }
 
 func TestFailedFlushTakesReplicaOffline(t *testing.T) {
-	c, host, disk := newReplica(t, partition.Synced)
+	r, host, disk := newReplica(t, partition.Synced)
 	a := assignment(1, 1, 1)
-	c.Assign(testNow, &a)
+	r.Assign(testNow, &a)
 	host.produce(t, "one")
 	host.takeCalls()
 	disk.FailNth(logtest.Sync, 1, syscall.EIO)
 	host.runQueuedWork()
 	require.Equal(t, []string{"unfollow", "one: storage failed", "offline"}, host.takeCalls())
-	require.Zero(t, c.HighWatermark())
+	require.Zero(t, r.HighWatermark())
 }
 
 // produce appends a record with AcksAll, and records the result under name when it arrives.
@@ -258,16 +260,16 @@ func (r *recordingHost) produce(t *testing.T, name string) {
 // Producers whose records are committed succeed before the role ends. All others fail with
 // Resigned.
 func TestResigningLeaderCompletesCommittedWritesFirst(t *testing.T) {
-	c, host, _ := newReplica(t, partition.Synced)
+	r, host, _ := newReplica(t, partition.Synced)
 	a := assignment(1, 1, 1)
-	c.Assign(testNow, &a)
+	r.Assign(testNow, &a)
 	host.produce(t, "one")
 	host.runQueuedWork()
 	host.produce(t, "two")
 	host.takeCalls()
 	next := assignment(2, 2, 2)
-	require.True(t, c.Assign(testNow, &next))
+	require.True(t, r.Assign(testNow, &next))
 	require.Equal(t, []string{"one: " + partition.OK.Error(), "unfollow", "two: " + partition.Resigned.Error(), "follow 2"}, host.takeCalls())
-	require.False(t, c.Assign(testNow, &next), "the same role again is no change")
+	require.False(t, r.Assign(testNow, &next), "the same role again is no change")
 	require.Empty(t, host.takeCalls())
 }

@@ -32,49 +32,49 @@ type Bounds struct{ Age, Size Bound }
 // Retain deletes the segments below the stable offset that exceed the topic's retention limits. The
 // replica must be the leader, because followers adopt their leader's log start. Retain runs off the
 // owner goroutine.
-func (c *Replica) Retain(now time.Time, t partition.TopicConfig, bounds Bounds) {
-	p, stable := retention.PolicyOf(t), c.StableOffset()
-	at, allowance := c.host.Timeline(now), retention.TimestampAllowance(t)
-	l := c.lockRetentionState()
+func (r *Replica) Retain(now time.Time, t partition.TopicConfig, bounds Bounds) {
+	p, stable := retention.PolicyOf(t), r.StableOffset()
+	at, allowance := r.host.Timeline(now), retention.TimestampAllowance(t)
+	l := r.lockRetentionState()
 	old := min(l.endOfRecordsOlderThan(at.Reading, p.MaxAge), stable)
 	overdue := l.endOfRecordsOlderThan(at.Reading, retention.Sum(p.MaxAge, allowance)) // whatever their timestamps
-	if p.MaxBytes > 0 && l.inUpgradeGracePeriod(c.Log.Start(), at.Reading) {
+	if p.MaxBytes > 0 && l.inUpgradeGracePeriod(r.Log.Start(), at.Reading) {
 		// Earlier releases rolled by size only, so they kept up to one full segment more.
 		p.MaxBytes += min(t.SegmentBytes, math.MaxInt64-p.MaxBytes)
 	}
 	l.unlock()
-	if old = c.spareUnreadRecords(at.Gaps, p.MaxAge, old); min(old, overdue) > c.Log.Start() {
-		c.deleteExpiredSegments(endOfTime, log.Retention{Age: p.MaxAge}, min(old, overdue), bounds.Age)
+	if old = r.spareUnreadRecords(at.Gaps, p.MaxAge, old); min(old, overdue) > r.Log.Start() {
+		r.deleteExpiredSegments(endOfTime, log.Retention{Age: p.MaxAge}, min(old, overdue), bounds.Age)
 	}
-	if old > max(overdue, c.Log.Start()) {
-		c.deleteExpiredSegments(timestampTime(at.Reading, p.MaxAge, allowance), log.Retention{Age: p.MaxAge}, old, bounds.Age)
+	if old > max(overdue, r.Log.Start()) {
+		r.deleteExpiredSegments(timestampTime(at.Reading, p.MaxAge, allowance), log.Retention{Age: p.MaxAge}, old, bounds.Age)
 	}
 	if p.MaxBytes > 0 {
-		if uncommitted, err := c.Log.SizeFrom(c.HighWatermark()); err != nil {
-			c.host.Keeps("retention", err)
+		if uncommitted, err := r.Log.SizeFrom(r.HighWatermark()); err != nil {
+			r.host.DeletionFailed("retention", err)
 		} else {
-			c.deleteExpiredSegments(now, log.Retention{Bytes: p.SizeLimit(uncommitted)}, stable, bounds.Size)
+			r.deleteExpiredSegments(now, log.Retention{Bytes: p.SizeLimit(uncommitted)}, stable, bounds.Size)
 		}
 	}
-	_ = c.Trim(c.Log.Start()) // removes a segment that was still active when its records were deleted
+	_ = r.Trim(r.Log.Start()) // removes a segment that was still active when its records were deleted
 }
 
 // EndOfRecordsBeyond returns the offset below which the limits on age and size could delete records now, or
 // once the grace period after a long stop has passed. It runs off the owner goroutine.
-func (c *Replica) EndOfRecordsBeyond(now time.Time, limits partition.Limits) (log.Offset, error) {
-	if !c.retention.storageTimesLoaded.Load() {
+func (r *Replica) EndOfRecordsBeyond(now time.Time, limits partition.Limits) (log.Offset, error) {
+	if !r.retention.storageTimesLoaded.Load() {
 		return 0, errors.New("the replica has not loaded its storage times yet")
 	}
-	stable := c.StableOffset()
-	end, _, err := c.Log.Expired(now, log.Retention{Bytes: limits.RetentionBytes}, stable)
+	stable := r.StableOffset()
+	end, _, err := r.Log.Expired(now, log.Retention{Bytes: limits.RetentionBytes}, stable)
 	if limits.Retention <= 0 {
 		return end, err
 	}
-	latest := c.host.Timeline(now).Latest
+	latest := r.host.Timeline(now).Latest
 	if now.After(latest) { // the timeline has yet to verify the clock
 		latest = now
 	}
-	l := c.lockRetentionState()
+	l := r.lockRetentionState()
 	defer l.unlock()
 	old := l.recordStorageTimes.EndOfRecordsOlderThan(latest, limits.Retention)
 	return max(end, min(old, stable)), err
@@ -83,92 +83,92 @@ func (c *Replica) EndOfRecordsBeyond(now time.Time, limits partition.Limits) (lo
 // DeleteExpiredPreUpgradeSegments removes the segments that are kept only because of an upgrade, and that the earlier
 // release would have deleted by now: full segments whose timestamps have expired. It is for a
 // leader whose disk is nearly full, and reports whether it removed any.
-func (c *Replica) DeleteExpiredPreUpgradeSegments(now time.Time, t partition.TopicConfig, bounds Bounds) bool {
-	start := c.Log.Start()
-	l := c.lockRetentionState()
-	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, c.StableOffset()) // excludes the segment that was active
+func (r *Replica) DeleteExpiredPreUpgradeSegments(now time.Time, t partition.TopicConfig, bounds Bounds) bool {
+	start := r.Log.Start()
+	l := r.lockRetentionState()
+	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, r.StableOffset()) // excludes the segment that was active
 	l.unlock()
 	if upTo > start {
-		c.deleteExpiredSegments(c.host.Timeline(now).Trusted, log.Retention{Age: retentionTime(t)}, upTo, bounds.Age)
+		r.deleteExpiredSegments(r.host.Timeline(now).Trusted, log.Retention{Age: retentionTime(t)}, upTo, bounds.Age)
 	}
-	return c.Log.Start() > start
+	return r.Log.Start() > start
 }
 
 // deleteExpiredSegments deletes the segments below upTo that exceed the limits in keep.
-func (c *Replica) deleteExpiredSegments(now time.Time, keep log.Retention, upTo log.Offset, bound Bound) {
-	start, roll, err := c.Log.Expired(now, keep, upTo)
-	if err == nil && bound != nil && (roll || start > c.Log.Start()) {
+func (r *Replica) deleteExpiredSegments(now time.Time, keep log.Retention, upTo log.Offset, bound Bound) {
+	start, roll, err := r.Log.Expired(now, keep, upTo)
+	if err == nil && bound != nil && (roll || start > r.Log.Start()) {
 		if !roll {
 			upTo = start
 		}
 		upTo = bound(upTo)
-		start, roll, err = c.Log.Expired(now, keep, upTo)
+		start, roll, err = r.Log.Expired(now, keep, upTo)
 	}
-	if err == nil && roll && c.host.Roll() {
-		start, _, err = c.Log.Expired(now, keep, upTo)
+	if err == nil && roll && r.host.Roll() {
+		start, _, err = r.Log.Expired(now, keep, upTo)
 	}
 	if err != nil {
-		c.host.Keeps("retention", err)
+		r.host.DeletionFailed("retention", err)
 		return
 	}
-	_ = c.Trim(start) // Trim reports errors to the host
+	_ = r.Trim(start) // Trim reports errors to the host
 }
 
 // Trim deletes the records below start and notifies the state machine of the new log start. It runs
 // off the owner goroutine.
-func (c *Replica) Trim(start log.Offset) error {
-	before := c.Log.Start()
-	err := c.Log.DeleteRecordsBefore(start)
-	now := c.Log.Start()
-	if err == nil && now == c.Log.End() && c.Log.ActiveSegmentBase() < now && c.host.Roll() { // every record is deleted, so the active segment can be deleted too
-		err = c.Log.DeleteBefore(now)
+func (r *Replica) Trim(start log.Offset) error {
+	before := r.Log.Start()
+	err := r.Log.DeleteRecordsBefore(start)
+	now := r.Log.Start()
+	if err == nil && now == r.Log.End() && r.Log.ActiveSegmentBase() < now && r.host.Roll() { // every record is deleted, so the active segment can be deleted too
+		err = r.Log.DeleteBefore(now)
 	}
 	if err != nil {
-		c.host.Keeps("delete", err)
+		r.host.DeletionFailed("delete", err)
 	}
-	if c.host.Down() {
+	if r.host.Down() {
 		return err
 	}
 	if now > before {
-		c.host.Trimmed(before)
+		r.host.Trimmed(before)
 	}
 	if below := now; now > before || err == nil && start > now {
 		if err == nil {
 			below = max(below, start)
 		}
-		c.NotifyRecordsRemoved(below)
+		r.NotifyRecordsRemoved(below)
 	}
 	return err
 }
 
 // NotifyRecordsRemoved notifies the state machine that records were removed from the log, either by
 // deleting everything below an offset or by compaction.
-func (c *Replica) NotifyRecordsRemoved(below log.Offset) {
-	c.host.Own(func(now time.Time) {
-		if c.Leader != nil {
-			below = c.Log.FirstUndeletedOffset() // followers must delete no more than the leader has
+func (r *Replica) NotifyRecordsRemoved(below log.Offset) {
+	r.host.RunAsOwner(func(now time.Time) {
+		if r.Leader != nil {
+			below = r.Log.FirstUndeletedOffset() // followers must delete no more than the leader has
 		}
-		c.Step(now, replica.LogTrimmed{Start: c.Log.Start(), Below: below, Removed: c.Log.RemovedBelow()})
+		r.Step(now, replica.LogTrimmed{Start: r.Log.Start(), Below: below, Removed: r.Log.RemovedBelow()})
 	})
 }
 
 // reportPartlyDeletedBatch notifies the state machine if the first undeleted offset is inside the
 // log's first batch. The owner calls it.
-func (c *Replica) reportPartlyDeletedBatch(now time.Time) {
-	if first := c.Log.FirstUndeletedOffset(); first > c.Log.Start() {
-		c.Step(now, replica.LogTrimmed{Below: first})
+func (r *Replica) reportPartlyDeletedBatch(now time.Time) {
+	if first := r.Log.FirstUndeletedOffset(); first > r.Log.Start() {
+		r.Step(now, replica.LogTrimmed{Below: first})
 	}
 }
 
 // initialHighWatermark returns the high watermark that a new leader starts with. Only committed
 // records are deleted, so a partly deleted batch is committed, even if a restart has lost that
 // knowledge.
-func (c *Replica) initialHighWatermark() log.Offset {
-	high, first := c.HighWatermark(), c.Log.FirstUndeletedOffset()
-	if first <= max(high, c.Log.Start()) {
+func (r *Replica) initialHighWatermark() log.Offset {
+	high, first := r.HighWatermark(), r.Log.FirstUndeletedOffset()
+	if first <= max(high, r.Log.Start()) {
 		return high
 	}
-	data, _ := c.Log.Read(first, c.Log.End(), 1) // the first fetch reports a damaged batch
+	data, _ := r.Log.Read(first, r.Log.End(), 1) // the first fetch reports a damaged batch
 	if b, _, err := log.SplitBatch(data); err == nil {
 		return b.Next()
 	}

@@ -24,17 +24,17 @@ type retentionFixture struct {
 	sequence int64 // of the last fetch
 }
 
-func (f *retentionFixture) Own(do func(time.Time))     { f.recordCall("notify"); do(testNow) }
-func (f *retentionFixture) Keeps(step string, _ error) { f.recordCall("%s failed", step) }
+func (f *retentionFixture) RunAsOwner(do func(time.Time))       { f.recordCall("notify"); do(testNow) }
+func (f *retentionFixture) DeletionFailed(step string, _ error) { f.recordCall("%s failed", step) }
 
 // newRetentionFixture returns a replica without a role. Its log has a segment for each of the sizes,
 // with one batch of that many records.
 func newRetentionFixture(t *testing.T, sizes ...int) *retentionFixture {
-	c, host, disk := newReplica(t, partition.Unsynced)
+	r, host, disk := newReplica(t, partition.Unsynced)
 	f := &retentionFixture{recordingHost: host, disk: disk}
 	f.restart()
 	for _, size := range sizes {
-		require.NoError(t, c.Log.Roll())
+		require.NoError(t, r.Log.Roll())
 		f.appendBatch(size)
 	}
 	return f
@@ -120,9 +120,9 @@ func TestRetainDeletesCommittedSegmentsBeyondTheLimits(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			f, stored := newRetentionFixture(t, 1, 1, 1), testNow.Add(24*time.Hour)
 			f.replica.SetCreatedByEarlierRelease(test.upgraded)
-			c := f.lead(stored)
-			c.High.Store(3 - test.uncommitted)
-			c.Retain(stored.Add(test.age), test.topic, Bounds{})
+			r := f.lead(stored)
+			r.High.Store(3 - test.uncommitted)
+			r.Retain(stored.Add(test.age), test.topic, Bounds{})
 			require.Equal(t, test.want, f.segmentBases())
 		})
 	}
@@ -130,68 +130,68 @@ func TestRetainDeletesCommittedSegmentsBeyondTheLimits(t *testing.T) {
 
 func TestRetainIgnoresFutureTimestampsOnlyOfRecordsPastTheAllowance(t *testing.T) {
 	f, stored := newRetentionFixture(t, 1), testNow.Add(-24*time.Hour)
-	c := f.lead(stored)
-	require.NoError(t, c.Log.Roll())
+	r := f.lead(stored)
+	require.NoError(t, r.Log.Roll())
 	f.appendBatch(1)
-	c.TrackRecordStorageTimes(stored.Add(time.Minute))
-	c.High.Store(2)
-	c.Retain(stored.Add(hourlyTopic.Retention+partition.MaxAhead), hourlyTopic, Bounds{})
+	r.TrackRecordStorageTimes(stored.Add(time.Minute))
+	r.High.Store(2)
+	r.Retain(stored.Add(hourlyTopic.Retention+partition.MaxAhead), hourlyTopic, Bounds{})
 	require.Equal(t, []log.Offset{1}, f.segmentBases())
 }
 
 func TestRetainRemovesActiveSegmentWhoseRecordsAreDeleted(t *testing.T) {
 	f := newRetentionFixture(t, 2)
-	c := f.lead(testNow)
-	require.NoError(t, c.Log.DeleteBefore(2))
-	c.Retain(testNow, hourlyTopic, Bounds{})
+	r := f.lead(testNow)
+	require.NoError(t, r.Log.DeleteBefore(2))
+	r.Retain(testNow, hourlyTopic, Bounds{})
 	require.Equal(t, []log.Offset{2}, f.segmentBases())
 	require.Equal(t, []string{"roll"}, f.takeCalls())
-	c.Retain(testNow, hourlyTopic, Bounds{})
+	r.Retain(testNow, hourlyTopic, Bounds{})
 	require.Empty(t, f.takeCalls(), "an empty segment is not rolled")
 }
 
 // reopenWithUnreadableSegments makes each attempt to examine a closed segment fail.
 func (f *retentionFixture) reopenWithUnreadableSegments() {
-	c := f.replica
-	require.NoError(f.t, c.Log.Close())
-	reopened, _, err := log.Open(f.disk, c.Path, log.Config{})
+	r := f.replica
+	require.NoError(f.t, r.Log.Close())
+	reopened, _, err := log.Open(f.disk, r.Path, log.Config{})
 	require.NoError(f.t, err)
 	f.t.Cleanup(func() { _ = reopened.Close() })
-	c.Log = reopened
+	r.Log = reopened
 	f.disk.Inject(logtest.Fault{Op: logtest.Open, Every: 1, Err: syscall.EMFILE})
 }
 
 func TestRetentionReadsSegmentsOnlyIfSomeMayHaveExpired(t *testing.T) {
 	f := newRetentionFixture(t, 1)
 	f.replica.SetCreatedByEarlierRelease(true)
-	c := f.lead(testNow)
-	require.NoError(t, c.Log.Roll())
+	r := f.lead(testNow)
+	require.NoError(t, r.Log.Roll())
 	f.appendBatch(1)
 	f.reopenWithUnreadableSegments()
 
-	c.Retain(testNow, hourlyTopic, Bounds{})
-	require.False(t, c.DeleteExpiredPreUpgradeSegments(testNow, hourlyTopic, Bounds{}))
+	r.Retain(testNow, hourlyTopic, Bounds{})
+	require.False(t, r.DeleteExpiredPreUpgradeSegments(testNow, hourlyTopic, Bounds{}))
 	require.Empty(t, f.takeCalls())
-	c.Retain(testNow.Add(2*time.Hour), hourlyTopic, Bounds{})
+	r.Retain(testNow.Add(2*time.Hour), hourlyTopic, Bounds{})
 	require.Equal(t, []string{"retention failed"}, f.takeCalls())
-	c.Retain(testNow.Add(time.Hour), hourlyTopic, Bounds{})
+	r.Retain(testNow.Add(time.Hour), hourlyTopic, Bounds{})
 	require.Equal(t, []string{"retention failed"}, f.takeCalls(), "one attempt within the timestamp allowance too")
 
-	c.High.Store(0)
-	c.Retain(testNow.Add(2*time.Hour), hourlyTopic, Bounds{})
+	r.High.Store(0)
+	r.Retain(testNow.Add(2*time.Hour), hourlyTopic, Bounds{})
 	require.Empty(t, f.takeCalls(), "uncommitted records cannot expire")
 }
 
 func TestRetentionReadsNoSegmentsOnceTheExpiredOnesAreDeleted(t *testing.T) {
 	f := newRetentionFixture(t, 1)
-	c := f.lead(testNow)
+	r := f.lead(testNow)
 	for range 2 {
-		require.NoError(t, c.Log.Roll())
+		require.NoError(t, r.Log.Roll())
 		f.appendBatch(1)
 	}
-	require.NoError(t, c.Log.DeleteBefore(1))
+	require.NoError(t, r.Log.DeleteBefore(1))
 	f.reopenWithUnreadableSegments()
-	c.Retain(testNow.Add(time.Hour), hourlyTopic, Bounds{})
+	r.Retain(testNow.Add(time.Hour), hourlyTopic, Bounds{})
 	require.Empty(t, f.takeCalls())
 }
 
@@ -209,10 +209,10 @@ func TestFullPreUpgradeSegmentsCanExpireByTimestamp(t *testing.T) {
 	} {
 		f, now := newRetentionFixture(t, 1, 1, 1), testNow.Add(test.age)
 		f.replica.SetCreatedByEarlierRelease(test.upgraded)
-		c := f.lead(now)
-		c.High.Store(int64(test.high))
-		require.Equal(t, test.start > 0, c.DeleteExpiredPreUpgradeSegments(now, hourlyTopic, Bounds{}), test.name)
-		require.Equal(t, test.start, c.Log.Start(), test.name)
+		r := f.lead(now)
+		r.High.Store(int64(test.high))
+		require.Equal(t, test.start > 0, r.DeleteExpiredPreUpgradeSegments(now, hourlyTopic, Bounds{}), test.name)
+		require.Equal(t, test.start, r.Log.Start(), test.name)
 	}
 }
 
@@ -235,15 +235,15 @@ func TestTrimDeletesRecordsAndFollowerReportsItsProgress(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f := newRetentionFixture(t, 2, 2)
-			c := f.follow(testNow)
+			r := f.follow(testNow)
 			if test.fails != 0 {
 				f.disk.Inject(logtest.Fault{Op: test.fails, Every: 1, Err: syscall.ENOSPC})
 			}
 			f.brokerOffline = test.offline
-			err := c.Trim(test.to)
+			err := r.Trim(test.to)
 			require.Equal(t, test.fails != 0, err != nil, "%v", err)
 			require.Equal(t, test.calls, f.takeCalls())
-			require.Equal(t, test.first, c.Log.FirstUndeletedOffset())
+			require.Equal(t, test.first, r.Log.FirstUndeletedOffset())
 			require.Equal(t, test.reported, f.nextFetch(testNow).Start)
 		})
 	}
@@ -259,13 +259,13 @@ func TestTrimDoesNotRollSegmentThatStillHasRecords(t *testing.T) {
 func TestFollowersDeleteAsMuchAsTheLeaderHas(t *testing.T) {
 	f := newRetentionFixture(t, 2, 2)
 	f.replica.High.Store(4)
-	c := f.assign(testNow, assignment(1, 1, 2))
-	require.NoError(t, c.Trim(3))
-	out := c.Step(testNow, replica.Fetched{
+	r := f.assign(testNow, assignment(1, 1, 2))
+	require.NoError(t, r.Trim(3))
+	out := r.Step(testNow, replica.Fetched{
 		From: 2, BrokerEpoch: 1, Sequence: 1, LogEpoch: 1, LogEnd: 4, Known: true,
-		Partition: replica.FetchPartition{ID: c.ID, Epoch: 1, LastEpoch: 1, Fetch: 4, Ack: 4, MaxBytes: 1},
+		Partition: replica.FetchPartition{ID: r.ID, Epoch: 1, LastEpoch: 1, Fetch: 4, Ack: 4, MaxBytes: 1},
 	})
-	require.EqualValues(t, 3, out.Fetch.Answer(c.ID).Start)
+	require.EqualValues(t, 3, out.Fetch.Answer(r.ID).Start)
 }
 
 func TestNewLeaderCountsPartlyDeletedBatchAsCommitted(t *testing.T) {

@@ -16,24 +16,24 @@ type Role struct {
 }
 
 // Role returns the current role. It may be called from any goroutine.
-func (c *Replica) Role() *Role { return c.role.Load() }
+func (r *Replica) Role() *Role { return r.role.Load() }
 
 // publishRole makes the replica's new role visible to other goroutines.
-func (c *Replica) publishRole() {
-	r := &Role{Epoch: c.State.Epoch, Leader: c.State.Leader, Leads: c.Leader != nil}
-	if r.Leads {
-		r.Begin = c.Log.End()
+func (r *Replica) publishRole() {
+	role := &Role{Epoch: r.State.Epoch, Leader: r.State.Leader, Leads: r.Leader != nil}
+	if role.Leads {
+		role.Begin = r.Log.End()
 	}
-	c.role.Store(r)
+	r.role.Store(role)
 }
 
 // Retire publishes that the replica has no role.
-func (c *Replica) Retire() { c.role.Store(&Role{Epoch: log.NoEpoch}) }
+func (r *Replica) Retire() { r.role.Store(&Role{Epoch: log.NoEpoch}) }
 
 // View returns the replica's current state for a request that was accepted in the role in.
-func (c *Replica) View(in *Role) replica.View {
-	leads, start, high := c.Role() == in, c.Log.FirstUndeletedOffset(), c.HighWatermark()
-	return replica.View{Leads: leads, Start: start, High: high, End: c.Log.End(), Undecided: high - c.readableOffsetAt(high)}
+func (r *Replica) View(in *Role) replica.View {
+	leads, start, high := r.Role() == in, r.Log.FirstUndeletedOffset(), r.HighWatermark()
+	return replica.View{Leads: leads, Start: start, High: high, End: r.Log.End(), Undecided: high - r.readableOffsetAt(high)}
 }
 
 // Admit returns OK, or the code with which to reject a request that needs this broker to be the

@@ -31,16 +31,16 @@ type retentionState struct {
 }
 
 // SetCreatedByEarlierRelease sets the result of [partition.Table.PredatesCleanupSettings].
-func (c *Replica) SetCreatedByEarlierRelease(predates bool) {
-	c.retention.createdByEarlierRelease.Store(predates)
+func (r *Replica) SetCreatedByEarlierRelease(predates bool) {
+	r.retention.createdByEarlierRelease.Store(predates)
 }
 
 // lockRetentionState locks the retention state and reconciles the storage times with the log, which
 // may have been truncated since their last use.
-func (c *Replica) lockRetentionState() *retentionState {
-	l := &c.retention
+func (r *Replica) lockRetentionState() *retentionState {
+	l := &r.retention
 	l.mu.Lock()
-	l.recordStorageTimes.DropTruncated(c.Log.EndOf)
+	l.recordStorageTimes.DropTruncated(r.Log.EndOf)
 	return l
 }
 
@@ -51,90 +51,90 @@ func (l *retentionState) unlock() {
 
 // newStorageTime states that the records below end were stored by unixMilli.
 // It returns false if the log does not hold the last of them.
-func (c *Replica) newStorageTime(end log.Offset, unixMilli int64) (retention.StorageTime, bool) {
-	epoch, ok := c.Log.EpochAt(end - 1)
+func (r *Replica) newStorageTime(end log.Offset, unixMilli int64) (retention.StorageTime, bool) {
+	epoch, ok := r.Log.EpochAt(end - 1)
 	return retention.StorageTime{EndOffset: end, Epoch: epoch, StoredByUnixMilli: unixMilli}, ok
 }
 
 // loadRecordStorageTimes reads the file of storage times before the replica takes its first role. Records
 // that the file does not cover, or all if it is unreadable, count as having been stored now.
-func (c *Replica) loadRecordStorageTimes(now time.Time) {
+func (r *Replica) loadRecordStorageTimes(now time.Time) {
 	var stored retention.RecordStorageTimes
 	upgraded := false
-	if found, ok := c.newStorageTime(c.Log.End(), c.host.Timeline(now).Latest.UnixMilli()); ok {
-		payload, err := log.ReadFile(c.cfg.Dir.FS(), filepath.Join(c.Path, retention.StorageTimesFile), retention.FileMagic, retention.FileVersion)
+	if found, ok := r.newStorageTime(r.Log.End(), r.host.Timeline(now).Latest.UnixMilli()); ok {
+		payload, err := log.ReadFile(r.cfg.Dir.FS(), filepath.Join(r.Path, retention.StorageTimesFile), retention.FileMagic, retention.FileVersion)
 		if err == nil {
 			stored, _ = retention.DecodeStorageTimes(payload)
 		}
-		c.retention.hasUnsavedEstimatedTimes.Store(stored.EndOffset() < found.EndOffset)
-		if errors.Is(err, fs.ErrNotExist) && c.retention.createdByEarlierRelease.Load() {
+		r.retention.hasUnsavedEstimatedTimes.Store(stored.EndOffset() < found.EndOffset)
+		if errors.Is(err, fs.ErrNotExist) && r.retention.createdByEarlierRelease.Load() {
 			stored.PreUpgradeRecords, upgraded = found, true
 			stored.Append(found)
 		}
 	}
-	l := c.lockRetentionState()
+	l := r.lockRetentionState()
 	l.recordStorageTimes, l.hasUnsavedChanges = stored, upgraded
 	l.unlock()
 	l.storageTimesLoaded.Store(true)
-	c.TrackRecordStorageTimes(now)
+	r.TrackRecordStorageTimes(now)
 }
 
 // HasUnsavedEstimatedStorageTimes reports whether the replica has found records without a saved storage time and
 // has not yet saved the time that it assigned to them. Until it has, each crash restarts their
 // retention period.
-func (c *Replica) HasUnsavedEstimatedStorageTimes() bool {
-	return c.retention.hasUnsavedEstimatedTimes.Load()
+func (r *Replica) HasUnsavedEstimatedStorageTimes() bool {
+	return r.retention.hasUnsavedEstimatedTimes.Load()
 }
 
 // TrackRecordStorageTimes records that all records in the log have been stored by now, and closes the active
 // segment if it is old enough. It does no I/O, and may be called from any goroutine.
-func (c *Replica) TrackRecordStorageTimes(now time.Time) {
-	if !c.retention.storageTimesLoaded.Load() {
+func (r *Replica) TrackRecordStorageTimes(now time.Time) {
+	if !r.retention.storageTimesLoaded.Load() {
 		return
 	}
-	l := c.lockRetentionState()
+	l := r.lockRetentionState()
 	defer l.unlock()
-	t := c.host.Timeline(now)
+	t := r.host.Timeline(now)
 	if t.Unverified {
-		c.closeActiveSegmentIfOld(t.Latest) // a brief program appends before its clock is verified
+		r.closeActiveSegmentIfOld(t.Latest) // a brief program appends before its clock is verified
 		return
 	}
 	if latest := l.recordStorageTimes.Latest(); latest.After(t.Latest) {
-		c.host.ObserveStorageTime(now, latest)
-		t = c.host.Timeline(now)
+		r.host.ObserveStorageTime(now, latest)
+		t = r.host.Timeline(now)
 	}
 	if l.recordStorageTimes.Redate(t.RedateFrom, t.RedateTo) {
 		l.hasUnsavedChanges = true
 	}
-	if m, ok := c.newStorageTime(c.Log.End(), t.Latest.UnixMilli()); ok && m.EndOffset > l.recordStorageTimes.EndOffset() {
+	if m, ok := r.newStorageTime(r.Log.End(), t.Latest.UnixMilli()); ok && m.EndOffset > l.recordStorageTimes.EndOffset() {
 		l.recordStorageTimes.Append(m)
-		l.recordStorageTimes.PruneToSegmentEdges(c.Log.Segments())
+		l.recordStorageTimes.PruneToSegmentEdges(r.Log.Segments())
 		l.hasUnsavedChanges = true
 	}
-	c.closeActiveSegmentIfOld(t.Latest)
+	r.closeActiveSegmentIfOld(t.Latest)
 }
 
 // applySegmentAge closes the active segment if it is too old for the topic's latest settings. If that were left
 // to the next cleanup, new records could join a segment that has expired under a reduced retention.
-func (c *Replica) applySegmentAge(now time.Time) {
-	l := c.lockRetentionState()
+func (r *Replica) applySegmentAge(now time.Time) {
+	l := r.lockRetentionState()
 	defer l.unlock()
-	c.closeActiveSegmentIfOld(c.host.Timeline(now).Latest)
+	r.closeActiveSegmentIfOld(r.host.Timeline(now).Latest)
 }
 
 // closeActiveSegmentIfOld closes the active segment if a record with the given storage time does
 // not belong in it. The retention state must be locked.
-func (c *Replica) closeActiveSegmentIfOld(at time.Time) {
-	l, base := &c.retention, c.Log.ActiveSegmentBase()
-	if l.recordStorageTimes.IsAtLeastAsOldAs(base, at, c.rollAge(base)) {
-		c.Log.RollOnNextAppend(base)
+func (r *Replica) closeActiveSegmentIfOld(at time.Time) {
+	l, base := &r.retention, r.Log.ActiveSegmentBase()
+	if l.recordStorageTimes.IsAtLeastAsOldAs(base, at, r.rollAge(base)) {
+		r.Log.RollOnNextAppend(base)
 	}
 }
 
 // rollAge returns the age at which the active segment, which begins at base, is closed. The retention
 // state must be locked.
-func (c *Replica) rollAge(base log.Offset) time.Duration {
-	return c.retention.policy.RollAge(c.Log.FirstUndeletedOffset() > base)
+func (r *Replica) rollAge(base log.Offset) time.Duration {
+	return r.retention.policy.RollAge(r.Log.FirstUndeletedOffset() > base)
 }
 
 // upgradeGraceEnd returns the time at which records written by an earlier release become subject to
@@ -151,18 +151,18 @@ func (l *retentionState) inUpgradeGracePeriod(off log.Offset, at retention.Readi
 
 // UpgradeGracePeriodEnd reports whether the replica holds records of an earlier release that are exempt from
 // retention and compaction for a limited time, and until when.
-func (c *Replica) UpgradeGracePeriodEnd(now time.Time) (until time.Time, ok bool) {
-	l := c.lockRetentionState()
+func (r *Replica) UpgradeGracePeriodEnd(now time.Time) (until time.Time, ok bool) {
+	l := r.lockRetentionState()
 	defer l.unlock()
-	return l.upgradeGraceEnd(), l.policy.UpgradeGracePeriod != retention.Never && l.inUpgradeGracePeriod(c.Log.Start(), c.host.Timeline(now).Reading)
+	return l.upgradeGraceEnd(), l.policy.UpgradeGracePeriod != retention.Never && l.inUpgradeGracePeriod(r.Log.Start(), r.host.Timeline(now).Reading)
 }
 
 // SaveRecordStorageTimes writes the file of storage times if it is out of date. Unless the replica is closing, writes
 // are spaced by a small fraction of the topic's limits. Calls must not overlap each other, or the
 // removal of the replica.
-func (c *Replica) SaveRecordStorageTimes(now time.Time, closing bool) error {
-	c.TrackRecordStorageTimes(now)
-	l := c.lockRetentionState()
+func (r *Replica) SaveRecordStorageTimes(now time.Time, closing bool) error {
+	r.TrackRecordStorageTimes(now)
+	l := r.lockRetentionState()
 	if !l.hasUnsavedChanges || !closing && now.Sub(l.savedAt) < l.policy.StorageTimesSaveInterval {
 		l.unlock()
 		return nil
@@ -172,7 +172,7 @@ func (c *Replica) SaveRecordStorageTimes(now time.Time, closing bool) error {
 	l.hasUnsavedEstimatedTimes.Store(false)
 	l.unlock()
 
-	err := log.WriteFile(c.cfg.Dir.FS(), filepath.Join(c.Path, retention.StorageTimesFile), retention.FileMagic, retention.FileVersion, payload)
+	err := log.WriteFile(r.cfg.Dir.FS(), filepath.Join(r.Path, retention.StorageTimesFile), retention.FileMagic, retention.FileVersion, payload)
 	if err != nil {
 		l.mu.Lock()
 		l.hasUnsavedChanges = true
@@ -183,9 +183,9 @@ func (c *Replica) SaveRecordStorageTimes(now time.Time, closing bool) error {
 
 // addStorageTimesToResponse adds to a follower's response the storage times of batches, which were
 // read at offset from.
-func (c *Replica) addStorageTimesToResponse(a *replica.FetchAnswer, from log.Offset, batches []byte) {
+func (r *Replica) addStorageTimesToResponse(a *replica.FetchAnswer, from log.Offset, batches []byte) {
 	a.FirstRecordStoredAt, a.LastRecordStoredAt, a.LeaderTime = 0, 0, 0
-	if len(batches) == 0 || int64(from) >= c.retention.storageTimesEndOffset.Load() {
+	if len(batches) == 0 || int64(from) >= r.retention.storageTimesEndOffset.Load() {
 		return
 	}
 	last := from
@@ -196,47 +196,47 @@ func (c *Replica) addStorageTimesToResponse(a *replica.FetchAnswer, from log.Off
 		}
 		last, batches = b.Last(), rest
 	}
-	l := c.lockRetentionState()
+	l := r.lockRetentionState()
 	defer l.unlock()
 	a.FirstRecordStoredAt, a.LastRecordStoredAt = l.recordStorageTimes.StorageTimeAt(from), l.recordStorageTimes.StorageTimeAt(last)
-	c.host.ExportStorageTimes(a)
+	r.host.ExportStorageTimes(a)
 }
 
 // handleResponseWithStorageTimes passes the follower a fetch response whose records may have
 // reached the leader long ago. The follower adopts their storage times and rolls its segments
 // accordingly, so that replicating a record does not extend its retention.
-func (c *Replica) handleResponseWithStorageTimes(now time.Time, in replica.Answered) replica.Output {
-	t := c.host.Timeline(now)
+func (r *Replica) handleResponseWithStorageTimes(now time.Time, in replica.Answered) replica.Output {
+	t := r.host.Timeline(now)
 	first, last := t.Import(in.Answer.FirstRecordStoredAt), t.Import(in.Answer.LastRecordStoredAt)
 	if leaderTime := in.Answer.LeaderTime; leaderTime != 0 && t.Wall.Sub(time.UnixMilli(leaderTime)) > retention.ClockTolerance {
 		first, last = 0, 0 // by this broker's clock, the records would look too old
 	}
 	arrived := t.Latest
-	if c.retention.followerCatchingUp = first != 0; c.retention.followerCatchingUp {
+	if r.retention.followerCatchingUp = first != 0; r.retention.followerCatchingUp {
 		arrived = time.UnixMilli(first)
 	}
-	l := c.lockRetentionState()
-	c.closeActiveSegmentIfOld(arrived)
+	l := r.lockRetentionState()
+	r.closeActiveSegmentIfOld(arrived)
 	l.unlock()
 
-	from := c.Log.End()
-	out := c.Step(now, in)
-	if len(out.Append) == 0 || c.Log.End() <= from {
+	from := r.Log.End()
+	out := r.Step(now, in)
+	if len(out.Append) == 0 || r.Log.End() <= from {
 		return out
 	}
-	l = c.lockRetentionState()
+	l = r.lockRetentionState()
 	defer l.unlock()
 	adopt := func(end log.Offset, unixMilli int64) {
-		if m, ok := c.newStorageTime(end, unixMilli); ok && unixMilli != 0 {
+		if m, ok := r.newStorageTime(end, unixMilli); ok && unixMilli != 0 {
 			l.recordStorageTimes.AdoptFromLeader(m)
 			l.hasUnsavedChanges = true
 		}
 	}
 	adopt(from+1, first)
-	adopt(c.Log.End(), last)
-	if c.Log.End() >= in.Answer.HighWatermark { // the replica may become leader and append new records before the next cleanup
-		c.closeActiveSegmentIfOld(t.Latest)
+	adopt(r.Log.End(), last)
+	if r.Log.End() >= in.Answer.HighWatermark { // the replica may become leader and append new records before the next cleanup
+		r.closeActiveSegmentIfOld(t.Latest)
 	}
-	l.recordStorageTimes.PruneToSegmentEdges(c.Log.Segments())
+	l.recordStorageTimes.PruneToSegmentEdges(r.Log.Segments())
 	return out
 }

@@ -17,17 +17,17 @@ type timestampPolicy struct {
 
 // UsesLogAppendTime reports whether [Replica.Produce] gives records the time that is passed to it.
 // It may be called from any goroutine.
-func (c *Replica) UsesLogAppendTime() bool { return c.timestampPolicy.Load().logAppendTime }
+func (r *Replica) UsesLogAppendTime() bool { return r.timestampPolicy.Load().logAppendTime }
 
 // checkTimestamps returns OK if the timestamps of a well-formed batch are within the topic's limits. If the
 // broker's clock is in doubt, they may agree with any of the times that could be right.
-func (c *Replica) checkTimestamps(ctx context.Context, b log.Batch, now time.Time) partition.Code {
-	machine := c.host.WallClock().Machine(now)
-	code := c.checkTimestampsAt(ctx, b, machine)
+func (r *Replica) checkTimestamps(ctx context.Context, b log.Batch, now time.Time) partition.Code {
+	machine := r.host.WallClock().Machine(now)
+	code := r.checkTimestampsAt(ctx, b, machine)
 	if code == partition.OK {
 		return partition.OK
 	}
-	t := c.host.Timeline(now)
+	t := r.host.Timeline(now)
 	others := []time.Time{t.Wall}
 	if t.UntilTrusted() > 0 {
 		others = append(others, t.Trusted)
@@ -38,15 +38,15 @@ func (c *Replica) checkTimestamps(ctx context.Context, b log.Batch, now time.Tim
 		}
 	}
 	for _, other := range others {
-		if other.Sub(machine).Abs() > retention.ClockTolerance && c.checkTimestampsAt(ctx, b, other) == partition.OK {
+		if other.Sub(machine).Abs() > retention.ClockTolerance && r.checkTimestampsAt(ctx, b, other) == partition.OK {
 			return partition.OK
 		}
 	}
 	return code
 }
 
-func (c *Replica) checkTimestampsAt(ctx context.Context, b log.Batch, now time.Time) partition.Code {
-	limits := c.timestampPolicy.Load().limits
+func (r *Replica) checkTimestampsAt(ctx context.Context, b log.Batch, now time.Time) partition.Code {
+	limits := r.timestampPolicy.Load().limits
 	earliest, latest := limits.Range(now)
 	if b.MaxTimestamp() > latest {
 		return partition.InvalidTimestamp
@@ -54,7 +54,7 @@ func (c *Replica) checkTimestampsAt(ctx context.Context, b log.Batch, now time.T
 	if limits.Age <= 0 {
 		return partition.OK // the usual case, which needs no further pass over the records
 	}
-	switch tooOld, err := c.Log.HasTimestampBefore(ctx, b, earliest); {
+	switch tooOld, err := r.Log.HasTimestampBefore(ctx, b, earliest); {
 	case err != nil:
 		return partition.OutOfResources // the records are valid, so the wait for memory has failed
 	case tooOld:
@@ -66,14 +66,14 @@ func (c *Replica) checkTimestampsAt(ctx context.Context, b log.Batch, now time.T
 // appendWithTimestamps is like [Replica.Append], but applies LogAppendTime. If the topic has that
 // setting, appendTime is the records' timestamp in the log, which for a duplicate is that of the
 // earlier attempt. Otherwise it is 0.
-func (c *Replica) appendWithTimestamps(now time.Time, p *Producer) (at Appended, appendTime int64, err error) {
-	if !c.UsesLogAppendTime() {
-		at, err = c.appendFor(p, p.Batch)
+func (r *Replica) appendWithTimestamps(now time.Time, p *Producer) (at Appended, appendTime int64, err error) {
+	if !r.UsesLogAppendTime() {
+		at, err = r.appendFor(p, p.Batch)
 		return at, 0, err
 	}
-	appendTime = c.host.WallClock().Corrected(now).UnixMilli()
-	if at, err = c.appendFor(p, p.Batch.WithAppendTime(appendTime)); at.Known {
-		appendTime, _ = c.Log.TimestampOfOriginal(p.Batch)
+	appendTime = r.host.WallClock().Corrected(now).UnixMilli()
+	if at, err = r.appendFor(p, p.Batch.WithAppendTime(appendTime)); at.Known {
+		appendTime, _ = r.Log.TimestampOfOriginal(p.Batch)
 	}
 	return at, appendTime, err
 }

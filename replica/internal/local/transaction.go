@@ -50,34 +50,34 @@ func (t *leaderTransactions) reset() {
 
 // StableOffset returns the offset below which this replica knows all records, and the markers of their
 // transactions, to be committed. It may be called from any goroutine.
-func (c *Replica) StableOffset() log.Offset { return c.stableOffsetAt(c.HighWatermark()) }
+func (r *Replica) StableOffset() log.Offset { return r.stableOffsetAt(r.HighWatermark()) }
 
 // stableOffsetAt returns the stable offset for a high watermark that the replica has had.
-func (c *Replica) stableOffsetAt(high log.Offset) log.Offset {
-	stable := c.Log.Stable(high)
+func (r *Replica) stableOffsetAt(high log.Offset) log.Offset {
+	stable := r.Log.Stable(high)
 	if stable < high { // only decided records are deleted, even if a new leader cannot tell yet
-		stable = max(stable, c.Log.FirstUndeletedOffset())
+		stable = max(stable, r.Log.FirstUndeletedOffset())
 	}
 	return min(stable, high)
 }
 
 // readableOffsetAt returns the stable offset that readers get (rule T14). The caller must have loaded
 // high before, because a new role resets decidedBelow before it changes the log.
-func (c *Replica) readableOffsetAt(high log.Offset) log.Offset {
-	return max(c.stableOffsetAt(high), min(high, log.Offset(c.transactions.decidedBelow.Load())))
+func (r *Replica) readableOffsetAt(high log.Offset) log.Offset {
+	return max(r.stableOffsetAt(high), min(high, log.Offset(r.transactions.decidedBelow.Load())))
 }
 
 // admitTransactionalBatch returns OK if a transactional batch may go on to the sequence check. A
 // batch that would open a transaction in the log needs a Join that no marker has overtaken (rule T3),
 // unless it may defer that (rule T12).
-func (c *Replica) admitTransactionalBatch(now time.Time, p *Producer) partition.Code {
+func (r *Replica) admitTransactionalBatch(now time.Time, p *Producer) partition.Code {
 	b := p.Batch
-	t, known := c.Log.TransactionOf(b.ProducerID())
+	t, known := r.Log.TransactionOf(b.ProducerID())
 	open := known && t.First >= 0
 	if known && (b.ProducerEpoch() < t.ProducerEpoch || open && b.ProducerEpoch() == t.ProducerEpoch) {
 		return partition.OK // the sequence check refuses an old epoch
 	}
-	if _, duplicate, _ := c.Log.CheckProducer(b); duplicate {
+	if _, duplicate, _ := r.Log.CheckProducer(b); duplicate {
 		return partition.OK
 	}
 	switch {
@@ -85,80 +85,80 @@ func (c *Replica) admitTransactionalBatch(now time.Time, p *Producer) partition.
 		return partition.OK
 	case p.Join == Join{}:
 		// Each Join writes to the coordinator's log, so retries would use up the space for verdicts.
-		if err := c.withSpace(p, b, func() error { return c.Log.CheckSpace(b) }); err != nil {
-			return c.handleAppendError(err)
+		if err := r.withSpace(p, b, func() error { return r.Log.CheckSpace(b) }); err != nil {
+			return r.handleAppendError(err)
 		}
 		p.NeedsJoin = true
 		return partition.TransactionCompleting
 	case p.Join.Serial <= t.LastSerial, now.Sub(p.Join.Asked) > maxJoinAge:
 		return partition.TransactionCompleting
 	case open: // the coordinator has opened a later transaction, so it owes no marker for this one
-		return c.abortOrphan(now, t)
+		return r.abortOrphan(now, t)
 	}
 	return partition.OK
 }
 
 // rememberOpener is called for a batch that has just been appended at first. Only the batch that opens a
 // transaction counts, because the transactional ID of a later one is not verified.
-func (c *Replica) rememberOpener(p *Producer, first log.Offset) {
+func (r *Replica) rememberOpener(p *Producer, first log.Offset) {
 	if p.Transaction == "" {
 		return
 	}
-	if t, _ := c.Log.TransactionOf(p.Batch.ProducerID()); t.First == first {
-		c.transactions.openers.Store(t.ProducerID, opener{p.Transaction, p.Join == Join{}})
+	if t, _ := r.Log.TransactionOf(p.Batch.ProducerID()); t.First == first {
+		r.transactions.openers.Store(t.ProducerID, opener{p.Transaction, p.Join == Join{}})
 	}
 }
 
 // writeMarker appends the marker in p.Batch unless it is obsolete (rule T5). In both cases p then
 // waits for the log's end, because an earlier copy of the marker may not be committed yet.
-func (c *Replica) writeMarker(now time.Time, p *Producer, m log.Marker) partition.Code {
-	t, known := c.Log.TransactionOf(m.ProducerID)
+func (r *Replica) writeMarker(now time.Time, p *Producer, m log.Marker) partition.Code {
+	t, known := r.Log.TransactionOf(m.ProducerID)
 	// A coordinator that has lost records repeats serials, and no Join has checked that of a deferred batch.
 	endsOpenEpoch := p.EndsEpoch && t.First >= 0 && t.ProducerEpoch == m.ProducerEpoch
 	if known && (m.ProducerEpoch < t.ProducerEpoch || m.Serial <= t.LastSerial) && !endsOpenEpoch {
-		c.awaitCommitOfLogEnd(p)
+		r.awaitCommitOfLogEnd(p)
 		return partition.OK
 	}
 	if known && t.First >= 0 && t.ProducerEpoch < m.ProducerEpoch { // the verdict is not meant for these batches
-		if code := c.abortOrphan(now, t); code != partition.OK {
+		if code := r.abortOrphan(now, t); code != partition.OK {
 			return code
 		}
 	}
-	return c.appendMarker(now, p, m.Commit && p.EndsEpoch)
+	return r.appendMarker(now, p, m.Commit && p.EndsEpoch)
 }
 
 // appendMarker appends the marker in p.Batch, and makes p wait for its commit. A final marker is one that
 // readers may pass at once (rule T14).
-func (c *Replica) appendMarker(now time.Time, p *Producer, final bool) partition.Code {
+func (r *Replica) appendMarker(now time.Time, p *Producer, final bool) partition.Code {
 	b := p.Batch
-	first, err := c.Log.Append(c.Leader.Epoch(), b)
+	first, err := r.Log.Append(r.Leader.Epoch(), b)
 	if err != nil {
-		return c.handleAppendError(err)
+		return r.handleAppendError(err)
 	}
-	c.host.Appended(b, Appended{First: first, End: c.Log.End()})
-	c.transactions.openers.Delete(b.ProducerID())
-	if c.advanceReaders(final) && p.UntilReadable {
-		p.End, p.Batch = c.Log.End(), nil
+	r.host.Appended(b, Appended{First: first, End: r.Log.End()})
+	r.transactions.openers.Delete(b.ProducerID())
+	if r.advanceReaders(final) && p.UntilReadable {
+		p.End, p.Batch = r.Log.End(), nil
 		p.Done(partition.OK)
 	} else {
-		c.awaitCommitOfLogEnd(p)
+		r.awaitCommitOfLogEnd(p)
 	}
-	c.Step(now, replica.Appended{End: p.End})
-	c.FlushInline(now)
+	r.Step(now, replica.Appended{End: p.End})
+	r.FlushInline(now)
 	return partition.OK
 }
 
 // advanceReaders lets readers pass the marker at the log's end if it is final, and reports whether it did.
 // All earlier markers must be final or committed too, which is unknown for those of earlier leaders.
-func (c *Replica) advanceReaders(final bool) bool {
-	t, decided := &c.transactions, c.Log.End()
+func (r *Replica) advanceReaders(final bool) bool {
+	t, decided := &r.transactions, r.Log.End()
 	if !final {
 		t.revocableBelow = decided
 	}
-	if c.HighWatermark() < max(t.revocableBelow, c.Role().Begin) {
+	if r.HighWatermark() < max(t.revocableBelow, r.Role().Begin) {
 		return false
 	}
-	if open := c.Log.OpenTransactions(); len(open) > 0 {
+	if open := r.Log.OpenTransactions(); len(open) > 0 {
 		decided = open[0].First
 	}
 	t.decidedBelow.Store(int64(decided))
@@ -168,20 +168,20 @@ func (c *Replica) advanceReaders(final bool) bool {
 // OverdueTransactions returns the open transactions about which the leader must ask their
 // coordinators (rules T9 and T13). One without a committed batch blocks no reader yet, so the question must not
 // get it aborted (rule T16). It may be called from any goroutine.
-func (c *Replica) OverdueTransactions(now time.Time) []log.ProducerTransaction {
-	high := c.HighWatermark()
-	return slices.DeleteFunc(c.Log.OpenTransactions(), func(t log.ProducerTransaction) bool {
+func (r *Replica) OverdueTransactions(now time.Time) []log.ProducerTransaction {
+	high := r.HighWatermark()
+	return slices.DeleteFunc(r.Log.OpenTransactions(), func(t log.ProducerTransaction) bool {
 		return t.First >= high || now.Sub(t.Opened).Abs() < txn.UnjoinedCheckInterval // the clock may have been set back
 	})
 }
 
 // OrphanRequest returns the question about an overdue transaction. It may be called from any goroutine.
-func (c *Replica) OrphanRequest(now time.Time, t log.ProducerTransaction) txn.ResolveRequest {
+func (r *Replica) OrphanRequest(now time.Time, t log.ProducerTransaction) txn.ResolveRequest {
 	req := txn.ResolveRequest{
-		ProducerID: t.ProducerID, Participant: txn.Participant{Partition: c.ID},
+		ProducerID: t.ProducerID, Participant: txn.Participant{Partition: r.ID},
 		MayBeUnjoined: true, Epoch: t.ProducerEpoch, AgeMs: now.Sub(t.Opened).Abs().Milliseconds(),
 	}
-	if o, ok := c.transactions.openers.Load(t.ProducerID); ok {
+	if o, ok := r.transactions.openers.Load(t.ProducerID); ok {
 		req.Name = o.(opener).name
 	}
 	return req
@@ -190,41 +190,41 @@ func (c *Replica) OrphanRequest(now time.Time, t log.ProducerTransaction) txn.Re
 // AbortOrphan aborts a transaction whose coordinator owes no marker for it. The transaction must
 // have been open, in the role in, before the coordinator was asked. AbortOrphan does nothing if the
 // transaction or the role has ended since. The owner calls it.
-func (c *Replica) AbortOrphan(now time.Time, in *Role, asked log.ProducerTransaction) {
-	t, known := c.Log.TransactionOf(asked.ProducerID)
-	if c.Leader != nil && c.Role() == in && known && t.First == asked.First {
-		_ = c.abortOrphan(now, t) // after a failure, the transaction is still overdue at the next check
+func (r *Replica) AbortOrphan(now time.Time, in *Role, asked log.ProducerTransaction) {
+	t, known := r.Log.TransactionOf(asked.ProducerID)
+	if r.Leader != nil && r.Role() == in && known && t.First == asked.First {
+		_ = r.abortOrphan(now, t) // after a failure, the transaction is still overdue at the next check
 	}
 }
 
 // abortOrphan appends an abort marker for an open transaction. The marker repeats the log's last
 // serial, so that it makes none of the coordinator's markers obsolete.
-func (c *Replica) abortOrphan(now time.Time, t log.ProducerTransaction) partition.Code {
+func (r *Replica) abortOrphan(now time.Time, t log.ProducerTransaction) partition.Code {
 	abort := log.Marker{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Serial: t.LastSerial}
-	report := c.host.OrphanAborted
-	if c.isLikelyUnjoined(t) {
-		report = c.host.UnjoinedAborted
+	report := r.host.OrphanAborted
+	if r.isLikelyUnjoined(t) {
+		report = r.host.UnjoinedAborted
 	}
-	code := c.appendMarker(now, &Producer{Batch: abort.Batch(now.UnixMilli()), Done: func(code partition.Code) {
+	code := r.appendMarker(now, &Producer{Batch: abort.Batch(now.UnixMilli()), Done: func(code partition.Code) {
 		if code == partition.OK {
 			report(t)
 		}
 	}}, false)
-	if code == partition.OK && c.Leader == nil {
+	if code == partition.OK && r.Leader == nil {
 		return partition.NotLeader // the inline flush has failed
 	}
 	if code == partition.OK {
-		c.ScheduleFlush()
+		r.ScheduleFlush()
 	}
 	return code
 }
 
 // isLikelyUnjoined reports whether an orphan has deferred its Join or, if it began under another leader,
 // whether the partition has lost no records since.
-func (c *Replica) isLikelyUnjoined(t log.ProducerTransaction) bool {
-	if o, ok := c.transactions.openers.Load(t.ProducerID); ok {
+func (r *Replica) isLikelyUnjoined(t log.ProducerTransaction) bool {
+	if o, ok := r.transactions.openers.Load(t.ProducerID); ok {
 		return o.(opener).deferred
 	}
-	began, _ := c.Log.EpochAt(t.First)
-	return c.State.LossyEpoch <= began
+	began, _ := r.Log.EpochAt(t.First)
+	return r.State.LossyEpoch <= began
 }

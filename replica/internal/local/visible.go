@@ -26,13 +26,13 @@ var errBatchChanged = errors.New("the batch has changed while it was read")
 
 // readVisible is like read, but replaces markers and aborted batches by batches without
 // records. upTo must not exceed the stable offset. stored is the number of bytes that were read.
-func (c *Replica) readVisible(read logReader, meter log.Meter, from, upTo log.Offset, limit int) (batches []byte, stored int, err error) {
+func (r *Replica) readVisible(read logReader, meter log.Meter, from, upTo log.Offset, limit int) (batches []byte, stored int, err error) {
 	for range maxVisibleReadAttempts {
-		raw, err := read(log.MeteredReader{Log: c.Log, Meter: meter}, from, upTo, limit)
+		raw, err := read(log.MeteredReader{Log: r.Log, Meter: meter}, from, upTo, limit)
 		if err != nil {
 			return nil, 0, err
 		}
-		if batches = c.Log.HideAbortedAndMarkers(raw); len(batches) > 0 || len(raw) == 0 {
+		if batches = r.Log.HideAbortedAndMarkers(raw); len(batches) > 0 || len(raw) == 0 {
 			return batches, len(raw), nil
 		}
 	}
@@ -41,10 +41,10 @@ func (c *Replica) readVisible(read logReader, meter log.Meter, from, upTo log.Of
 
 // NextVisible returns the first offset at or after from that has a visible record. If there is none,
 // it returns stable, or from if that is greater. The search is bounded, and may end at a lower offset.
-func (c *Replica) NextVisible(from, stable log.Offset) (log.Offset, error) {
-	from = max(from, c.Log.FirstUndeletedOffset())
+func (r *Replica) NextVisible(from, stable log.Offset) (log.Offset, error) {
+	from = max(from, r.Log.FirstUndeletedOffset())
 	for size := minSearchRead; from < stable && size <= maxSearchRead; size *= 2 {
-		data, _, err := c.readVisible(log.MeteredReader.Read, nil, from, stable, size)
+		data, _, err := r.readVisible(log.MeteredReader.Read, nil, from, stable, size)
 		for err == nil && len(data) > 0 {
 			var b log.Batch
 			if b, data, err = log.SplitBatch(data); err != nil {

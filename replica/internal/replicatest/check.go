@@ -336,7 +336,7 @@ func (o *invariantChecker) onDataLossAlarm(c *simReplica, to log.Offset, haltErr
 func (o *invariantChecker) checkReadFailure(c *simReplica, from log.Offset, err error) {
 	outside := from < c.Log.Start() || from > c.Log.End() // the log was trimmed or truncated after the request arrived
 	switch {
-	case outside && errors.Is(err, log.ErrOutOfRange), (c.Lost.Load() || c.p.dead) && errors.Is(err, log.ErrClosed):
+	case outside && errors.Is(err, log.ErrOutOfRange), (c.Unusable.Load() || c.p.dead) && errors.Is(err, log.ErrClosed):
 		return
 	case c.model.segmentCorrupt, isInjectedError(err):
 		return

@@ -302,7 +302,7 @@ func (p *partitionModel) checkStableOffset(what string, off log.Offset) {
 func (o *invariantChecker) checkVisibleRecords(c *simReplica) {
 	o.checkReplica(c)
 	m, p := c.model, c.model.partition
-	if o.w.err != nil || c.Lost.Load() || m.segmentCorrupt || p.deleted || m.historyVersion != p.historyVersion || c.hasStaleHighWatermark(p) {
+	if o.w.err != nil || c.Unusable.Load() || m.segmentCorrupt || p.deleted || m.historyVersion != p.historyVersion || c.hasStaleHighWatermark(p) {
 		return
 	}
 	view := c.View(c.Role())

@@ -128,7 +128,7 @@ func (p *brokerProcess) AskLogEnds(req control.LogEndsRequest) {
 // logEnd returns the log end that this broker reports to the controller for an election.
 func (p *brokerProcess) logEnd(id partition.ID) (control.LogEnd, bool) {
 	t, _ := p.metadata.TopicByID(id.Topic)
-	return roles.LogEnd(p.dir, p.Copy(id), id, t.Config.Durability)
+	return roles.LogEnd(p.dir, p.RunningReplica(id), id, t.Config.Durability)
 }
 
 // proposeISRChange sends a leader's ISR change to the controller and passes the result to the
@@ -203,7 +203,7 @@ func (p *brokerProcess) runCleanup() {
 		c.TrackRecordStorageTimes(c.now())
 		topic, ok := p.metadata.TopicByID(c.ID.Topic)
 		switch {
-		case !ok || c.Lost.Load():
+		case !ok || c.Unusable.Load():
 		case topic.Config.Compact:
 			c.compact()
 		case c.Role().Leads:

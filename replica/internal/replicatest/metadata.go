@@ -183,15 +183,15 @@ func (p *brokerProcess) withLeaderReplica(id partition.ID, epoch log.Epoch, then
 	})
 }
 
-// The following methods, together with Announce and Offline, implement [roles.Host].
+// The following methods, together with RequestRebuild and Offline, implement [roles.Host].
 
-// Agenda calls withDirtySet with the dirty set and the broker epoch.
-func (p *brokerProcess) Agenda(withDirtySet func(*roles.DirtySet, partition.BrokerEpoch)) {
+// WithDirtySet calls withDirtySet with the dirty set and the broker epoch.
+func (p *brokerProcess) WithDirtySet(withDirtySet func(*roles.DirtySet, partition.BrokerEpoch)) {
 	withDirtySet(&p.dirtyPartitions, p.membership.Epoch())
 }
 
-// Copy returns the running replica of a partition, or nil.
-func (p *brokerProcess) Copy(id partition.ID) *local.Replica {
+// RunningReplica returns the running replica of a partition, or nil.
+func (p *brokerProcess) RunningReplica(id partition.ID) *local.Replica {
 	if c := p.findReplica(id); c != nil {
 		return &c.Replica
 	}
@@ -205,8 +205,8 @@ func (p *brokerProcess) Start(f datadir.Found) *local.Replica {
 	return &c.Replica
 }
 
-// Give passes a new assignment to a replica.
-func (p *brokerProcess) Give(c *local.Replica, assignment *replica.Assignment) {
+// Assign passes a new assignment to a replica.
+func (p *brokerProcess) Assign(c *local.Replica, assignment *replica.Assignment) {
 	r := p.findReplica(c.ID)
 	p.w.checker.markReplicaChanged(r)
 	c.Assign(r.now(), assignment)
@@ -214,24 +214,24 @@ func (p *brokerProcess) Give(c *local.Replica, assignment *replica.Assignment) {
 	r.completeRequests()
 }
 
-// Quit stops a replica permanently, and leaves its log open.
-func (p *brokerProcess) Quit(c *local.Replica) {
+// Stop stops a replica permanently, and leaves its log open.
+func (p *brokerProcess) Stop(c *local.Replica) {
 	r := p.findReplica(c.ID)
 	c.EndRole(partition.Resigned)
-	c.Lost.Store(true)
+	c.Unusable.Store(true)
 	c.Retire()
 	c.WakeDelayedFetches()
 	p.replicas = slices.DeleteFunc(p.replicas, func(o *simReplica) bool { return o == r })
 }
 
-// Refused handles a failure to open or create a replica.
-func (p *brokerProcess) Refused(_ partition.ID, _ partition.TopicConfig, openErr error) {
+// OpenFailed handles a failure to open or create a replica.
+func (p *brokerProcess) OpenFailed(_ partition.ID, _ partition.TopicConfig, openErr error) {
 	p.diskRefusedWrite = true
 	if log.NoRoom(openErr) {
 		p.markDiskFull()
 	}
 }
 
-func (p *brokerProcess) Sound(partition.ID) {}
-func (p *brokerProcess) Later(error)        { p.diskRefusedWrite = true }
-func (p *brokerProcess) Down() bool         { return p.dead }
+func (p *brokerProcess) FoundIntact(partition.ID) {}
+func (p *brokerProcess) UpdateFailed(error)       { p.diskRefusedWrite = true }
+func (p *brokerProcess) Down() bool               { return p.dead }

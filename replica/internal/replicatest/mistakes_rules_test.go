@@ -193,10 +193,10 @@ func TestNewLeaderRecordsEpochInLog(t *testing.T) {
 // new leader calls.
 type noopReplicaCallbacks struct{ local.Host }
 
-func (noopReplicaCallbacks) Unfollow()    {}
-func (noopReplicaCallbacks) Begins(error) {}
-func (noopReplicaCallbacks) Leads()       {}
-func (noopReplicaCallbacks) Down() bool   { return false }
+func (noopReplicaCallbacks) Unfollow()          {}
+func (noopReplicaCallbacks) EpochStarted(error) {}
+func (noopReplicaCallbacks) BecameLeader()      {}
+func (noopReplicaCallbacks) Down() bool         { return false }
 
 // Only the injected bug "flushed end unknown" calls this method.
 var _ = (*brokerProcess).resetFlushedCheckpoints

@@ -41,7 +41,7 @@ var injectedBugs = []overlay.Bug{
 		" && l.recentlyCaughtUp(p, now) && p.ackedOffset >= max(l.highWatermark, l.epochStartOffset) && p.logStart >= l.firstUndeletedOffset()", " && p.ackedOffset >= l.highWatermark")},
 	// A new leader does not record its epoch in the log until it appends a batch.
 	{Name: "KAFKA-7415", Test: "NewLeaderRecordsEpochInLog", Edits: overlay.Replace("replica/internal/local/replica.go",
-		"err := c.Log.BeginEpoch(a.State.Epoch)", "err := error(nil)")},
+		"err := r.Log.BeginEpoch(a.State.Epoch)", "err := error(nil)")},
 	// A follower skips a truncation to its own log end, and so keeps an epoch that has no records.
 	{Name: "KAFKA-10706", Seed: 29, Edits: overlay.Replace("replica/follower_fetch.go",
 		"	out := Output{Truncate: &offset, ", "\tif offset == f.logEnd {\n\t\treturn Output{Delay: f.backOff(now)}\n\t}\n\tout := Output{Truncate: &offset, ")},
@@ -123,7 +123,7 @@ var injectedBugs = []overlay.Bug{
 		"Reply{r.respond, resp}", "Reply{p.controller.pendingRequests[0].respond, resp}")},
 	// A delayed request does not notice that the leader's role has ended.
 	{Name: "request outlives its role", Seed: 1, Edits: slices.Concat(
-		overlay.Replace("replica/internal/local/role.go", ":= c.Role() == in,", ":= true,"),
+		overlay.Replace("replica/internal/local/role.go", ":= r.Role() == in,", ":= true,"),
 		overlay.Replace("replica/internal/local/fetch_response.go", "return p.Replica.Role() == p.Role", "return true"),
 	)},
 	// A broker uses a broker epoch below the one that its registration returned.
@@ -132,7 +132,7 @@ var injectedBugs = []overlay.Bug{
 	// A replica that is still catching up reports its log end as trustworthy.
 	{Name: "new copy speaks", Seed: 45, Test: "NewReplicaIsReportedAsDamagedInElections", Edits: slices.Concat(
 		overlay.Replace("replica/internal/roles/log_end.go", "f.Behind || f.Damage != nil", "f.Damage != nil"),
-		overlay.Replace("replica/internal/roles/log_end.go", "c.Behind.Load() || c.Health.Damage() != nil", "c.Health.Damage() != nil"),
+		overlay.Replace("replica/internal/roles/log_end.go", "rep.Behind.Load() || rep.Health.Damage() != nil", "rep.Health.Damage() != nil"),
 	)},
 	// A newly created replica is never labelled as behind.
 	{Name: "new copy counts as complete", Seed: 144, Edits: overlay.Replace("replica/datadir/replica.go",
@@ -169,7 +169,7 @@ var injectedBugs = []overlay.Bug{
 		"return fromELR && ", "return false && fromELR && ")},
 	// A follower treats records as committed although a lossy election has abandoned them.
 	{Name: "watermark outlives a loss", Seed: 150, Edits: overlay.Replace("replica/internal/local/high_watermark.go",
-		"epoch < c.State.LossyEpoch", "epoch < 0")},
+		"epoch < r.State.LossyEpoch", "epoch < 0")},
 	// A voter's raft state file is never synced.
 	{Name: "vote is not durable", Seed: 1, Edits: overlay.Replace("replica/internal/replicatest/broker.go",
 		"	p, err := openBrokerProcess(b)\n", "	b.disk.Lie(\"quorum-state*\")\n	p, err := openBrokerProcess(b)\n")},
@@ -232,7 +232,7 @@ var injectedBugs = []overlay.Bug{
 		"j.commit(&r.frame)", "true, error(nil)")},
 	// A conditional batch is appended although the log has passed its offset.
 	{Name: "append behind a rival", Rules: "I41", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/internal/local/produce.go",
-		"*p.ExpectedEnd != c.Log.End()", "*p.ExpectedEnd > c.Log.End()")},
+		"*p.ExpectedEnd != r.Log.End()", "*p.ExpectedEnd > r.Log.End()")},
 	// The outcome of a conditional append rests on records whose commit has failed.
 	{Name: "uncommitted conflict", Rules: "I42", Seed: 2, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
 		"code = partition.NotAvailable", "code = partition.OK")},
@@ -272,7 +272,7 @@ var injectedBugs = []overlay.Bug{
 		"req.Fetch >= max(l.highWatermark, l.epochStartOffset)", "req.Fetch >= l.highWatermark")},
 	// A follower clears Behind while the confirmed records are only in the page cache.
 	{Name: "caught up before the flush", Rules: "I48", Seed: 1, Edits: overlay.Replace("replica/internal/local/behind.go",
-		"c.Log.Flushed() < c.label.confirmedEnd", "false")},
+		"r.Log.Flushed() < r.label.confirmedEnd", "false")},
 	// A broker ignores the cluster that a request names (rule A1).
 	{Name: "any cluster will do", Rules: "I49", Seed: 6, Flags: "-addresses", Edits: overlay.Replace("replica/identity/check.go",
 		"case namesCluster && hasCluster && s.Cluster != cluster:", "case false:")},

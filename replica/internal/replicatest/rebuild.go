@@ -15,7 +15,7 @@ const scrubInterval = 2 * time.Second
 
 // markDamaged records that part of the replica's log is corrupt, and schedules its repair.
 func (c *simReplica) markDamaged(err error) {
-	if c.Lost.Load() || !c.Health.MarkDamaged(err) {
+	if c.Unusable.Load() || !c.Health.MarkDamaged(err) {
 		return
 	}
 	c.p.w.trace("damaged", c.p.id, int64(c.ID.Partition), 0)
@@ -47,7 +47,7 @@ func (p *brokerProcess) scrubAllLogs() {
 }
 
 func (c *simReplica) scrubLog(buf []byte) {
-	if c.Lost.Load() {
+	if c.Unusable.Load() {
 		return
 	}
 	whole, verified, err := c.Scrub(buf, func() error { return nil })
@@ -62,9 +62,9 @@ func (c *simReplica) scrubLog(buf []byte) {
 	}
 }
 
-// Announce notifies the controller that a replica must be rebuilt, unless such a request is already
+// RequestRebuild notifies the controller that a replica must be rebuilt, unless such a request is already
 // in flight.
-func (p *brokerProcess) Announce(toRebuild partition.ID, lastRoleEpoch log.Epoch) {
+func (p *brokerProcess) RequestRebuild(toRebuild partition.ID, lastRoleEpoch log.Epoch) {
 	m, ok := p.membership.Discard(toRebuild, lastRoleEpoch)
 	if !ok {
 		return

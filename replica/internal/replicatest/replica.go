@@ -46,7 +46,7 @@ func (c *simReplica) now() time.Time { return c.p.w.clock() }
 // stepStateMachine passes one input to the state machine of the current role, applies its output,
 // and completes the requests that have become ready.
 func (c *simReplica) stepStateMachine(in replica.Input) {
-	if !c.p.dead && !c.Lost.Load() {
+	if !c.p.dead && !c.Unusable.Load() {
 		c.p.w.checker.markReplicaChanged(c)
 		c.trackHighWatermarkEpoch(in, c.Step(c.now(), in))
 	}

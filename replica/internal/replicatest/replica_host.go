@@ -15,8 +15,8 @@ import (
 // connections, and reports every change of the log to the checker.
 type replicaCallbacks struct{ c *simReplica }
 
-// Cuts records that a truncation is starting, and raises an alarm if it removes committed records.
-func (h replicaCallbacks) Cuts(truncateTo log.Offset, losesCommitted bool) {
+// WillTruncate records that a truncation is starting, and raises an alarm if it removes committed records.
+func (h replicaCallbacks) WillTruncate(truncateTo log.Offset, losesCommitted bool) {
 	c := h.c
 	c.p.w.trace("truncate", c.p.id, int64(truncateTo), int64(c.Log.End()))
 	c.p.w.faults.fireTrigger(triggerTruncate, c.p.id, c.State.Leader)
@@ -26,8 +26,8 @@ func (h replicaCallbacks) Cuts(truncateTo log.Offset, losesCommitted bool) {
 	}
 }
 
-// Resets records that the log is about to be emptied and restarted at an offset.
-func (h replicaCallbacks) Resets(newLogStart log.Offset) {
+// WillReset records that the log is about to be emptied and restarted at an offset.
+func (h replicaCallbacks) WillReset(newLogStart log.Offset) {
 	h.c.p.w.trace("reset", h.c.p.id, int64(newLogStart), int64(h.c.Log.End()))
 	h.c.model.resetting, h.c.resetting = true, true
 	h.c.p.w.checker.onCatchUpBegun(h.c)
@@ -50,14 +50,14 @@ func (h replicaCallbacks) Wrote(batches []byte, err error) {
 	c.resetting = false
 }
 
-// Work runs a background task after the duration of a flush.
-func (h replicaCallbacks) Work(backgroundTask func()) {
+// RunInBackground runs a background task after the duration of a flush.
+func (h replicaCallbacks) RunInBackground(backgroundTask func()) {
 	p := h.c.p
 	p.w.schedule(randomDuration(p.w.diskRand, p.broker.flushLatency/2, 2*p.broker.flushLatency), p.broker, needsResponsiveDisk, "flush", backgroundTask)
 }
 
-// Own runs exclusiveOp immediately, because the simulator has no separate owner goroutine.
-func (h replicaCallbacks) Own(exclusiveOp func(now time.Time)) {
+// RunAsOwner runs exclusiveOp immediately, because the simulator has no separate owner goroutine.
+func (h replicaCallbacks) RunAsOwner(exclusiveOp func(now time.Time)) {
 	if !h.c.p.dead {
 		h.c.p.w.checker.markReplicaChanged(h.c)
 		exclusiveOp(h.c.now())
@@ -65,13 +65,15 @@ func (h replicaCallbacks) Own(exclusiveOp func(now time.Time)) {
 	}
 }
 
-func (h replicaCallbacks) OwnWithoutDisk(exclusiveOp func(now time.Time)) { h.Own(exclusiveOp) }
+func (h replicaCallbacks) RunAsOwnerWithoutDisk(exclusiveOp func(now time.Time)) {
+	h.RunAsOwner(exclusiveOp)
+}
 
 // Flushing does nothing, because the simulator has no metrics.
 func (h replicaCallbacks) Flushing() (done func()) { return func() {} }
 
-// Due does nothing, because runPeriodicTasks flushes all dirty replicas.
-func (h replicaCallbacks) Due() {}
+// RequestFlush does nothing, because runPeriodicTasks flushes all dirty replicas.
+func (h replicaCallbacks) RequestFlush() {}
 
 func (h replicaCallbacks) Trim(start log.Offset) {
 	c := h.c
@@ -81,8 +83,8 @@ func (h replicaCallbacks) Trim(start log.Offset) {
 	c.trimInProgress = true
 	c.p.w.schedule(0, c.p.broker, needsResponsiveDisk, "trim", func() {
 		c.trimInProgress = false
-		if !c.Lost.Load() {
-			_ = c.Trim(start) // errors are reported through Keeps
+		if !c.Unusable.Load() {
+			_ = c.Trim(start) // errors are reported through DeletionFailed
 		}
 	})
 }
@@ -98,8 +100,10 @@ func (h replicaCallbacks) Trimmed(before log.Offset) {
 	h.c.model.trim(start)
 }
 
-// Keeps handles an error that prevented records from being deleted.
-func (h replicaCallbacks) Keeps(_ string, cleanupErr error) { h.c.handleCleanupError(cleanupErr) }
+// DeletionFailed handles an error that prevented records from being deleted.
+func (h replicaCallbacks) DeletionFailed(_ string, cleanupErr error) {
+	h.c.handleCleanupError(cleanupErr)
+}
 
 func (h replicaCallbacks) Propose(alter replica.AlterISR) { h.c.p.proposeISRChange(h.c, alter) }
 func (h replicaCallbacks) Follow(_ time.Time, leader partition.BrokerID) {
@@ -129,8 +133,8 @@ func (h replicaCallbacks) Fetch() {
 	}
 }
 
-// Halts raises an alarm for a follower that has stopped fetching, and schedules a role update.
-func (h replicaCallbacks) Halts(fetchErr error) {
+// FetchHalted raises an alarm for a follower that has stopped fetching, and schedules a role update.
+func (h replicaCallbacks) FetchHalted(fetchErr error) {
 	h.c.p.w.checker.onDataLossAlarm(h.c, 0, fetchErr)
 	h.c.p.reconcileReplica(h.c.ID)
 }
@@ -141,10 +145,10 @@ func (h replicaCallbacks) CaughtUp() {
 	h.c.p.reconcileReplica(h.c.ID)
 }
 
-func (h replicaCallbacks) Waits(error) {}
+func (h replicaCallbacks) FetchRejected(error) {}
 
-// Begins handles the result of starting a leader epoch in the log.
-func (h replicaCallbacks) Begins(beginEpochErr error) {
+// EpochStarted handles the result of starting a leader epoch in the log.
+func (h replicaCallbacks) EpochStarted(beginEpochErr error) {
 	c := h.c
 	switch {
 	case beginEpochErr == nil:
@@ -157,8 +161,8 @@ func (h replicaCallbacks) Begins(beginEpochErr error) {
 	}
 }
 
-// Leads resets the per-epoch state of a replica that has become leader, and notifies the checker.
-func (h replicaCallbacks) Leads() {
+// BecameLeader resets the per-epoch state of a replica that has become leader, and notifies the checker.
+func (h replicaCallbacks) BecameLeader() {
 	c := h.c
 	c.highWatermarkEpoch, c.maxHighWatermarkAsLeader, c.latestFetchByFollower = c.State.Epoch, c.HighWatermark(), make(map[partition.BrokerID]replica.FetchNumber)
 	c.p.w.checker.onBecomeLeader(c)
@@ -172,9 +176,9 @@ func (h replicaCallbacks) Appended(b log.Batch, at local.Appended) {
 	h.c.model.append(b, at.End)
 }
 
-// NoRoom handles a full disk. A replica that is being rebuilt frees space by deleting its
+// DiskFull handles a full disk. A replica that is being rebuilt frees space by deleting its
 // quarantined files.
-func (h replicaCallbacks) NoRoom(rebuilding bool) {
+func (h replicaCallbacks) DiskFull(rebuilding bool) {
 	h.c.p.markDiskFull()
 	if !rebuilding {
 		return
@@ -184,8 +188,8 @@ func (h replicaCallbacks) NoRoom(rebuilding bool) {
 	}
 }
 
-// Unread passes a failed read to the checker.
-func (h replicaCallbacks) Unread(from log.Offset, readErr error) {
+// ReadFailed passes a failed read to the checker.
+func (h replicaCallbacks) ReadFailed(from log.Offset, readErr error) {
 	h.c.p.w.checker.checkReadFailure(h.c, from, readErr)
 }
 

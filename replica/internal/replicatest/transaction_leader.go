@@ -70,7 +70,7 @@ func (c *simReplica) checkForOrphans() {
 		c.p.callCoordinator("", c.OrphanRequest(c.now(), open), func(response any) {
 			if response == (txn.ResolveResponse{}) {
 				c.p.w.schedule(0, c.p.broker, needsResponsiveDisk, "orphan", func() {
-					replicaCallbacks{c}.Own(func(now time.Time) { c.AbortOrphan(now, role, open) })
+					replicaCallbacks{c}.RunAsOwner(func(now time.Time) { c.AbortOrphan(now, role, open) })
 				})
 			}
 		})

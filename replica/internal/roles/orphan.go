@@ -6,9 +6,9 @@ import "github.com/samsalog/samsa/partition"
 // may be the only copy of acknowledged records, so it reports them as removable only if the log has
 // never had a record. A replica that is behind may have quarantined its records for a rebuild.
 func (r *Roles) retireOrphan(id partition.ID) (removable bool) {
-	if c := r.host.Copy(id); c != nil {
-		r.host.Quit(c)
-		r.dir.Vacate(c.Label(), c.Path, c.Log, nil)
+	if rep := r.host.RunningReplica(id); rep != nil {
+		r.host.Stop(rep)
+		r.dir.Vacate(rep.Label(), rep.Path, rep.Log, nil)
 	}
 	f, _ := r.dir.Found(id)
 	return f.Log != nil && f.Damage == nil && !f.Behind && f.Log.End() == 0

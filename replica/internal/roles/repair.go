@@ -14,66 +14,66 @@ import (
 var errReplicaOutdated = errors.New("copy predates an unclean election and may lack keys that the leader has")
 
 // repairReplica takes the next step for a replica that must be rebuilt: it notifies the controller
-// or discards the replica. c is the running replica, or nil. repair returns c, or nil if it tried
+// or discards the replica. rep is the running replica, or nil. repair returns rep, or nil if it tried
 // to discard the replica.
-func (r *Roles) repairReplica(id partition.ID, v *View, c *local.Replica) *local.Replica {
-	lastRoleEpoch, reason := r.checkDamage(id, c)
+func (r *Roles) repairReplica(id partition.ID, v *View, rep *local.Replica) *local.Replica {
+	lastRoleEpoch, reason := r.checkDamage(id, rep)
 	damaged := reason != nil
-	if !damaged && v.everCompacted() && r.isOutdated(id, v, c) {
+	if !damaged && v.everCompacted() && r.isOutdated(id, v, rep) {
 		reason = errReplicaOutdated
 	}
 	if reason == nil {
-		if c != nil && c.Stuck.Load() && v.InISROrELR(r.self) {
-			r.host.Announce(id, lastRoleEpoch)
+		if rep != nil && rep.Halted.Load() && v.InISROrELR(r.self) {
+			r.host.RequestRebuild(id, lastRoleEpoch)
 		}
-		return c
+		return rep
 	}
-	if c != nil && damaged && !c.Health.IsDamagePersisted() {
-		err := r.dir.NoteDamage(c.Path, reason)
+	if rep != nil && damaged && !rep.Health.IsDamagePersisted() {
+		err := r.dir.NoteDamage(rep.Path, reason)
 		if err != nil && !r.retryIfTransient(err) {
-			return c
+			return rep
 		}
 		if err == nil {
-			c.Health.MarkDamagePersisted()
+			rep.Health.MarkDamagePersisted()
 		}
 	}
 	switch v.NextRepairStep(r.self, lastRoleEpoch) {
 	case replica.RepairWait:
 	case replica.RepairNotify:
-		r.host.Announce(id, lastRoleEpoch)
+		r.host.RequestRebuild(id, lastRoleEpoch)
 	case replica.RepairDiscard:
-		if err := r.discardReplica(id, v, c, reason); err != nil {
+		if err := r.discardReplica(id, v, rep, reason); err != nil {
 			r.handleOpenError(id, v.Topic, err)
 		}
 		return nil // the caller starts the empty replacement
 	}
-	return c
+	return rep
 }
 
 // checkDamage returns the latest leader epoch in which the replica was leader or follower, and the
 // damage that requires a rebuild, or nil. It first clears the damage of a replica that a scrub has
 // verified.
-func (r *Roles) checkDamage(id partition.ID, c *local.Replica) (log.Epoch, error) {
-	if c == nil {
+func (r *Roles) checkDamage(id partition.ID, rep *local.Replica) (log.Epoch, error) {
+	if rep == nil {
 		f, _ := r.dir.Found(id)
 		return log.NoEpoch, f.Damage
 	}
-	if c.Health.Verified() {
-		switch err := r.dir.ForgetDamage(c.Path); {
+	if rep.Health.Verified() {
+		switch err := r.dir.ForgetDamage(rep.Path); {
 		case err == nil:
-			c.Health.Recover()
-			r.host.Sound(id)
+			rep.Health.Recover()
+			r.host.FoundIntact(id)
 		default:
 			r.retryIfTransient(err)
 		}
 	}
-	return log.Epoch(c.Spoke.Load()), c.Health.Damage()
+	return log.Epoch(rep.LastRoleEpoch.Load()), rep.Health.Damage()
 }
 
 // isOutdated reports whether the replica exists and predates a lossy election.
-func (r *Roles) isOutdated(id partition.ID, v *View, c *local.Replica) bool {
-	if c != nil {
-		return v.Outdated(r.self, log.Epoch(c.Since.Load()))
+func (r *Roles) isOutdated(id partition.ID, v *View, rep *local.Replica) bool {
+	if rep != nil {
+		return v.Outdated(r.self, log.Epoch(rep.Since.Load()))
 	}
 	f, ok := r.dir.Found(id)
 	return ok && v.Outdated(r.self, f.Since)
@@ -81,10 +81,10 @@ func (r *Roles) isOutdated(id partition.ID, v *View, c *local.Replica) bool {
 
 // discardReplica quarantines a replica that has left the ISR and the ELR, and replaces it with an
 // empty one.
-func (r *Roles) discardReplica(id partition.ID, v *View, c *local.Replica, reason error) error {
-	if c != nil {
-		r.dir.Vacate(c.Label(), c.Path, c.Log, reason)
-		r.host.Quit(c)
+func (r *Roles) discardReplica(id partition.ID, v *View, rep *local.Replica, reason error) error {
+	if rep != nil {
+		r.dir.Vacate(rep.Label(), rep.Path, rep.Log, reason)
+		r.host.Stop(rep)
 	}
 	return r.dir.Discard(&v.Assignment, id, v.Topic, reason)
 }

@@ -13,28 +13,28 @@ import (
 
 // A Host is the environment of [Roles]: the broker or the simulator.
 type Host interface {
-	// Agenda calls do with the dirty set and the broker epoch. do has exclusive access to the set.
-	Agenda(do func(d *DirtySet, epoch partition.BrokerEpoch))
-	// Copy returns the running replica of a partition, or nil.
-	Copy(id partition.ID) *local.Replica
+	// WithDirtySet calls do with the dirty set and the broker epoch. do has exclusive access to the set.
+	WithDirtySet(do func(d *DirtySet, epoch partition.BrokerEpoch))
+	// RunningReplica returns the running replica of a partition, or nil.
+	RunningReplica(id partition.ID) *local.Replica
 
 	// Start starts running a replica that was found or created on disk.
 	Start(f datadir.Found) *local.Replica
-	// Give calls [local.Replica.Assign] on the replica's owner goroutine and waits for it.
-	Give(c *local.Replica, a *replica.Assignment)
-	// Quit stops a replica permanently. Its log stays open.
-	Quit(c *local.Replica)
+	// Assign calls [local.Replica.Assign] on the replica's owner goroutine and waits for it.
+	Assign(rep *local.Replica, a *replica.Assignment)
+	// Stop stops a replica permanently. Its log stays open.
+	Stop(rep *local.Replica)
 
-	// Announce notifies the controller that a replica must be rebuilt. lastRoleEpoch is the latest
-	// epoch in which the replica was leader or follower. Announce does not block.
-	Announce(id partition.ID, lastRoleEpoch log.Epoch)
-	// Sound reports that a replica that was marked damaged has turned out to be intact.
-	Sound(id partition.ID)
-	// Refused reports that a replica could not be opened or created. If err matches log.ErrCorrupt,
+	// RequestRebuild notifies the controller that a replica must be rebuilt. lastRoleEpoch is the latest
+	// epoch in which the replica was leader or follower. RequestRebuild does not block.
+	RequestRebuild(id partition.ID, lastRoleEpoch log.Epoch)
+	// FoundIntact reports that a replica that was marked damaged has turned out to be intact.
+	FoundIntact(id partition.ID)
+	// OpenFailed reports that a replica could not be opened or created. If err matches log.ErrCorrupt,
 	// the replica is damaged. Otherwise the error is transient.
-	Refused(id partition.ID, t partition.TopicConfig, err error)
-	// Later reports a transient error in updating a bookkeeping file. The update is retried soon.
-	Later(err error)
+	OpenFailed(id partition.ID, t partition.TopicConfig, err error)
+	// UpdateFailed reports a transient error in updating a bookkeeping file. The update is retried soon.
+	UpdateFailed(err error)
 	// Offline shuts the broker down because its disk cannot be trusted. Down reports whether that
 	// has happened.
 	Offline(err error)
@@ -110,7 +110,7 @@ func (r *Roles) startAssignedReplicas(ids []partition.ID) {
 	var wanted []datadir.Label
 	for _, id := range ids {
 		v := r.partitionMetadata(id)
-		if !v.Mine || r.host.Copy(id) != nil {
+		if !v.Mine || r.host.RunningReplica(id) != nil {
 			continue
 		}
 		if _, found := r.dir.Found(id); found {
@@ -131,11 +131,11 @@ func (r *Roles) startAssignedReplicas(ids []partition.ID) {
 // reconcileReplica repairs, starts and assigns a role to one replica that is assigned to this
 // broker.
 func (r *Roles) reconcileReplica(id partition.ID, v *View) {
-	c := r.repairReplica(id, v, r.host.Copy(id))
-	if c == nil && !r.host.Down() {
-		c = r.startReplica(id, v)
+	rep := r.repairReplica(id, v, r.host.RunningReplica(id))
+	if rep == nil && !r.host.Down() {
+		rep = r.startReplica(id, v)
 	}
-	if c == nil || r.host.Down() {
+	if rep == nil || r.host.Down() {
 		return
 	}
 	if err := r.dir.List(); err != nil { // a new replica must be in the durable replica list before it takes a role
@@ -143,27 +143,27 @@ func (r *Roles) reconcileReplica(id partition.ID, v *View) {
 		return
 	}
 	// A transient failure is safe, because the old label only understates how complete the replica is.
-	if err := r.updateLabel(c, v); err != nil && !r.retryIfTransient(err) {
+	if err := r.updateLabel(rep, v); err != nil && !r.retryIfTransient(err) {
 		return
 	}
-	c.SetTopicConfig(v.Topic)
-	c.Log.SetSegmentBytes(r.dir.SegmentBytes(v.Topic))
-	c.SetCreatedByEarlierRelease(v.CreatedByEarlierRelease)
+	rep.SetTopicConfig(v.Topic)
+	rep.Log.SetSegmentBytes(r.dir.SegmentBytes(v.Topic))
+	rep.SetCreatedByEarlierRelease(v.CreatedByEarlierRelease)
 	a := v.Assignment // the host may keep the pointer; copying keeps the rest of v off the heap
-	r.host.Give(c, &a)
+	r.host.Assign(rep, &a)
 }
 
 // updateLabel records in a replica's label that it has caught up, or is in the ISR or the ELR.
-func (r *Roles) updateLabel(c *local.Replica, v *View) error {
-	if err := c.ClearBehind(); err != nil || !v.Registered || !v.InISROrELR(r.self) {
+func (r *Roles) updateLabel(rep *local.Replica, v *View) error {
+	if err := rep.ClearBehind(); err != nil || !v.Registered || !v.InISROrELR(r.self) {
 		return err
 	}
-	return c.UpdatePartitionLabelFile(&v.Assignment, v.everCompacted())
+	return rep.UpdatePartitionLabelFile(&v.Assignment, v.everCompacted())
 }
 
 // partitionMetadata returns the latest metadata of a partition.
 func (r *Roles) partitionMetadata(id partition.ID) View {
-	r.host.Agenda(func(d *DirtySet, epoch partition.BrokerEpoch) { r.lastPartitionMetadata = d.View(id, epoch) })
+	r.host.WithDirtySet(func(d *DirtySet, epoch partition.BrokerEpoch) { r.lastPartitionMetadata = d.View(id, epoch) })
 	return r.lastPartitionMetadata
 }
 
@@ -191,7 +191,7 @@ func (r *Roles) saveReplicaList() error {
 	}
 	var assigned []partition.ID
 	var registered bool
-	r.host.Agenda(func(d *DirtySet, epoch partition.BrokerEpoch) { assigned, registered = d.Assigned(epoch) })
+	r.host.WithDirtySet(func(d *DirtySet, epoch partition.BrokerEpoch) { assigned, registered = d.Assigned(epoch) })
 	if !registered {
 		return nil
 	}
@@ -208,9 +208,9 @@ func (r *Roles) removeReplicas(ids []partition.ID) {
 	for _, id := range ids {
 		f, _ := r.dir.Found(id)
 		u := datadir.Unwanted{ID: id, Path: f.Path}
-		if c := r.host.Copy(id); c != nil {
-			r.host.Quit(c)
-			u.Path, u.Log = c.Path, c.Log
+		if rep := r.host.RunningReplica(id); rep != nil {
+			r.host.Stop(rep)
+			u.Path, u.Log = rep.Path, rep.Log
 		}
 		if u.Path == "" {
 			r.setPendingDeletion(id, false)
@@ -227,7 +227,7 @@ func (r *Roles) removeReplicas(ids []partition.ID) {
 
 // setPendingDeletion sets whether a partition's local replica is still waiting to be deleted.
 func (r *Roles) setPendingDeletion(id partition.ID, gone bool) {
-	r.host.Agenda(func(d *DirtySet, _ partition.BrokerEpoch) { d.setGone(id, gone) })
+	r.host.WithDirtySet(func(d *DirtySet, _ partition.BrokerEpoch) { d.setGone(id, gone) })
 }
 
 // handleOpenError handles a failure to open or create a replica. Corruption affects only that
@@ -236,11 +236,11 @@ func (r *Roles) setPendingDeletion(id partition.ID, gone bool) {
 func (r *Roles) handleOpenError(id partition.ID, t partition.TopicConfig, err error) {
 	switch {
 	case errors.Is(err, log.ErrCorrupt):
-		r.host.Refused(id, t, err)
+		r.host.OpenFailed(id, t, err)
 		r.dir.Refuse(id, t, err)
 		r.replicaListPending.Store(false)
 	case log.Transient(err):
-		r.host.Refused(id, t, err)
+		r.host.OpenFailed(id, t, err)
 		r.scheduleRetry()
 	default:
 		r.host.Offline(err)
@@ -254,7 +254,7 @@ func (r *Roles) retryIfTransient(err error) bool {
 		r.host.Offline(err)
 		return false
 	}
-	r.host.Later(err)
+	r.host.UpdateFailed(err)
 	r.scheduleRetry()
 	return true
 }
@@ -262,5 +262,5 @@ func (r *Roles) retryIfTransient(err error) bool {
 // scheduleRetry arranges for all partitions to be reconciled again soon.
 func (r *Roles) scheduleRetry() {
 	r.replicaListPending.Store(false)
-	r.host.Agenda(func(d *DirtySet, _ partition.BrokerEpoch) { d.Postpone() })
+	r.host.WithDirtySet(func(d *DirtySet, _ partition.BrokerEpoch) { d.Postpone() })
 }
