@@ -13,7 +13,7 @@ import (
 func TestMemberThatIsRevokingATopicStillReadsIt(t *testing.T) {
 	id := partition.ID{Topic: partition.UUID{1}}
 	members := []group.MemberInfo{{ID: "x", Revoking: []partition.ID{id}}}
-	ps := []Position{{TopicPartition: TopicPartition{Topic: "orders"}, Offset: -1}}
+	ps := []Position{{Topic: "orders", Offset: -1}}
 	err := checkUnassigned(members, ps, []offsets.PartitionCommit{{ID: id, Offset: -1}})
 	require.EqualError(t, err, `x reads topic "orders"`)
 }

@@ -137,8 +137,8 @@ func (c *Client) BrokerStatus(ctx context.Context, id BrokerID) (BrokerStatus, e
 	for _, r := range resp.Replicas {
 		if t, ok := c.router.View.TopicByID(r.ID.Topic); ok { // otherwise it is being created or deleted
 			s.Replicas = append(s.Replicas, ReplicaStatus{
-				TopicPartition: TopicPartition{Topic: t.Config.Name, Partition: r.ID.Partition},
-				Leader:         r.Leads, Bytes: r.Bytes, Start: r.Start, HighWatermark: r.HighWatermark, End: r.End, Damage: r.Damage,
+				Topic: t.Config.Name, Partition: r.ID.Partition,
+				Leader: r.Leads, Bytes: r.Bytes, Start: r.Start, HighWatermark: r.HighWatermark, End: r.End, Damage: r.Damage,
 				Transactional: r.Transactional, Undecided: r.Undecided, HeldBytes: r.HeldBytes, HeldBy: r.HeldBy,
 			})
 		}

@@ -18,8 +18,8 @@ func TestClassicRecordsMatchGoldenFile(t *testing.T) {
 	records := []Record{
 		classicGroupRecord{&classic.Header{State: classic.Stable, Generation: 4, ProtocolType: "consumer", Protocol: "range", Leader: "m"}},
 		classicMemberRecord{"m", &classic.Member{
-			Identity: classic.Identity{ID: "m", Instance: "i"},
-			Client:   "c", Host: "h", SessionMs: 5, RebalanceMs: 6,
+			ID: "m", Instance: "i",
+			Client: "c", Host: "h", SessionMs: 5, RebalanceMs: 6,
 			Protocols: []classic.Protocol{{Name: "range", Metadata: []byte{7}}},
 			Subscription: classic.Subscription{
 				Version: 2, Topics: []string{"a", "b"}, Owned: []partition.ID{goldenPartitionID(8)}, Rack: "r", Translatable: true, Assignor: "x",

@@ -88,7 +88,7 @@ func formatPartitionIDs(ids []partition.ID) string {
 // parsePartitionIDs parses a partition list such as "a0 b1".
 func parsePartitionIDs(text string) []partition.ID {
 	ids := []partition.ID{}
-	for _, f := range strings.Fields(text) {
+	for f := range strings.FieldsSeq(text) {
 		ids = append(ids, partitionID(f[0]-'a'+1, int(f[1]-'0')))
 	}
 	return ids

@@ -17,7 +17,7 @@ func TestDeleteIfUnusedDeletesAllOrNothing(t *testing.T) {
 	joinClassic := func(protocolType, topic string) func(*coordinatorDriver) {
 		return func(s *coordinatorDriver) {
 			member := classic.Member{
-				Identity:  classic.Identity{Instance: "i"},
+				Instance:  "i",
 				SessionMs: 30_000, RebalanceMs: 30_000, Protocols: []classic.Protocol{{Name: "range"}},
 				Subscription: classic.Subscription{Topics: []string{topic}},
 			}

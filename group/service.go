@@ -327,7 +327,7 @@ func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.Fet
 // Describe returns the state of a group.
 func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
 	errorResponse := func(code partition.Code) description {
-		return description{DescribeResponse: DescribeResponse{Code: code}}
+		return description{Code: code}
 	}
 	d := callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, group, false); c != nil && !c.Gone() {

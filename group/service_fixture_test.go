@@ -192,6 +192,5 @@ func (f *serviceFixture) committedOffsets() []offsets.FetchAnswer {
 // advance lets virtual time pass, and waits for all work that is due by then.
 func advance(d time.Duration) {
 	synctest.Wait()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }

@@ -24,7 +24,7 @@ func TestServiceValidatesGroupNames(t *testing.T) {
 		longest := strings.Repeat("g", maxDecodedNameBytes)
 		for name, want := range map[string]partition.Code{"": partition.Malformed, longest: partition.OK, longest + "g": partition.Malformed} {
 			require.Equal(t, want, commitOneOffset(t, f.Service, name))
-			require.Equal(t, want, f.CommitRestored(t.Context(), offsets.RestoreRequest{Mark: "m", CommitRequest: offsets.CommitRequest{Group: name}}).Code)
+			require.Equal(t, want, f.CommitRestored(t.Context(), offsets.RestoreRequest{Mark: "m", Group: name}).Code)
 			require.Equal(t, want, f.commitInTransaction(name))
 		}
 		require.Equal(t, partition.Malformed, f.Classic(t.Context(), classic.Request{}).Code)

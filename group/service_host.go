@@ -16,10 +16,10 @@ func (s *Service) newTerm(ctx context.Context) *coordinatorTerm {
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.sequencer = coordinator.NewSequencer(termHost{s, t})
 	t.transactions = coordinator.NewTransactions(t.sequencer, coordinator.TransactionConfig{
-		Config:       txn.Config{NewProducerID: func() int64 { return s.cfg.Transactions.NewProducerID() }},
-		FirstVersion: rand.Uint64(),
-		ScheduleTick: func(time.Time) { s.wakeTickLoop() },
-		Meter:        t.meter,
+		NewProducerID: func() int64 { return s.cfg.Transactions.NewProducerID() },
+		FirstVersion:  rand.Uint64(),
+		ScheduleTick:  func(time.Time) { s.wakeTickLoop() },
+		Meter:         t.meter,
 		MarkLocally: func(name string, m log.Marker) bool {
 			c := t.groups[name]
 			if c != nil {

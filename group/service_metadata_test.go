@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -35,9 +36,7 @@ func (m *changeSourceMetadata) TopicChanges(after log.Offset) delta.TopicChanges
 	all := delta.TopicChanges{Offset: log.Offset(len(m.entries)), Complete: true, Names: map[partition.UUID]string{}}
 	for _, e := range m.entries[after:] {
 		all.Complete = all.Complete && e.Complete
-		for id, name := range e.Names {
-			all.Names[id] = name
-		}
+		maps.Copy(all.Names, e.Names)
 	}
 	return all
 }

@@ -60,8 +60,7 @@ func TestSlowAppendDoesNotFenceMembers(t *testing.T) {
 			go s.Heartbeat(t.Context(), heartbeat)
 			heartbeat.Sequence++
 		}
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Second)
 		require.Len(t, s.Describe(t.Context(), "g").Info.Members, 1)
 		time.Sleep(time.Minute)
 		require.Empty(t, s.Describe(t.Context(), "g").Info.Members, "the member times out once its heartbeats stop")
@@ -101,8 +100,7 @@ func TestMembersStayInGroupDuringRetriableAppendErrors(t *testing.T) {
 		}
 		require.Empty(t, done)
 		store.setError(nil)
-		time.Sleep(coordinator.RetryInterval)
-		synctest.Wait()
+		synctest.Sleep(coordinator.RetryInterval)
 		require.Equal(t, partition.OK, <-done)
 		require.Len(t, s.Fetch(t.Context(), offsets.FetchRequest{Group: "other", MemberEpoch: offsets.NoMember}).Partitions, 1)
 	})

@@ -172,8 +172,7 @@ func TestServiceRebalancesWithinOneHeartbeatInterval(t *testing.T) {
 				})
 			})
 		}
-		time.Sleep(200 * time.Millisecond) // much less than a heartbeat interval
-		synctest.Wait()
+		synctest.Sleep(200 * time.Millisecond) // much less than a heartbeat interval
 		mu.Lock()
 		require.Len(t, slices.Concat(held...), 4, "%v", held)
 		for i := range held {

@@ -81,9 +81,7 @@ func (rec subscriptionSpecRecord) encodeFields(w *wire.Writer) {
 }
 
 func decodeSubscriptionSpecRecord(r *wire.Reader) subscriptionSpecRecord {
-	rec := subscriptionSpecRecord{epoch: decodeEpochRecord(r)}
-	rec.patterns = r.Read(layOutTopicNames)
-	rec.startTime = r.Int64()
+	rec := subscriptionSpecRecord{epoch: decodeEpochRecord(r), patterns: r.Read(layOutTopicNames), startTime: r.Int64()}
 	for range r.Count(maxTopics, len(partition.UUID{})) {
 		rec.named = append(rec.named, namedTopic{r.String(maxDecodedNameBytes), r.ID()})
 	}

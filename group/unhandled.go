@@ -1,6 +1,7 @@
 package group
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/samsalog/samsa/group/deploy"
@@ -123,9 +124,7 @@ func subscribedTopics(catalog TopicCatalog, subscription []string) (found []part
 // topicsWithProgress returns the topics that count as the group's lag, whether or not it subscribes to them.
 func (info *Info) topicsWithProgress(catalog TopicCatalog, isLive map[partition.UUID]bool) (found []partition.Topic) {
 	reads := make(map[partition.UUID]bool)
-	for id, live := range isLive {
-		reads[id] = live
-	}
+	maps.Copy(reads, isLive)
 	for _, id := range info.Unstarted {
 		reads[id.Topic] = true
 	}

@@ -34,7 +34,7 @@ func CorrectBitFlips(fsys FS, dir string, selected func(segment string) bool) ([
 	if err != nil {
 		return nil, ignoreNotExist(err)
 	}
-	c := bitCorrector{logInspection: logInspection{fsys: fsys, dir: dir}}
+	c := bitCorrector{fsys: fsys, dir: dir}
 	var segments []Offset
 	for _, name := range names {
 		if base, ok := parseSegmentFileName(name); !ok {

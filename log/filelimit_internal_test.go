@@ -30,7 +30,7 @@ func TestFileLimitFindsLeastRecentlyUsedLog(t *testing.T) {
 				}
 				return users[name]
 			}
-			for _, step := range strings.Fields(script) {
+			for step := range strings.FieldsSeq(script) {
 				switch name := step[1:]; step[0] {
 				case '+':
 					f.acquireFile(user(name))

@@ -53,7 +53,7 @@ func readGoldenHex(t *testing.T, name string) string {
 	var out strings.Builder
 	for line := range strings.Lines(string(readGoldenFile(t, name+".hex"))) {
 		line, _, _ = strings.Cut(line, "#")
-		for _, part := range strings.Fields(line) {
+		for part := range strings.FieldsSeq(line) {
 			out.WriteString(part)
 		}
 	}

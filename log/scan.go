@@ -133,8 +133,8 @@ type batchWalker struct {
 
 func newBatchWalker(file File, size int64, base Offset, e epochCache) *batchWalker {
 	return &batchWalker{
-		segmentScanner: segmentScanner{file: file, size: size, readSize: scanBufferSize},
-		segmentBase:    base, epochs: e, nextOffset: base, digest: newSegmentDigest(),
+		file: file, size: size, readSize: scanBufferSize,
+		segmentBase: base, epochs: e, nextOffset: base, digest: newSegmentDigest(),
 	}
 }
 

@@ -204,8 +204,8 @@ func (l *Log) lowerCheckpointTo(p logPosition) error {
 
 // removeSegments durably removes the files of the given segments, newest first.
 func (l *Log) removeSegments(removed []*segment) error {
-	for i := len(removed) - 1; i >= 0; i-- {
-		if err := l.removeSegmentFiles(removed[i]); err != nil {
+	for _, s := range slices.Backward(removed) {
+		if err := l.removeSegmentFiles(s); err != nil {
 			return err
 		}
 	}

@@ -15,9 +15,9 @@ func TestMessagesDecodeAcrossReleases(t *testing.T) {
 		wiretest.Of("CommitRequestWithMode", CommitRequest{Group: "g", MemberEpoch: NoMember, Mode: DeleteUnsubscribed, Partitions: []PartitionCommit{
 			{ID: partitionID(1, 2), Offset: -1},
 		}}),
-		wiretest.Of("RestoreRequest", RestoreRequest{Mark: "m", CommitRequest: CommitRequest{Group: "g", Partitions: []PartitionCommit{
+		wiretest.Of("RestoreRequest", RestoreRequest{Mark: "m", Group: "g", Partitions: []PartitionCommit{
 			{ID: partitionID(1, 2), Offset: 10, Epoch: -1, Metadata: "text"},
-		}}}),
+		}}),
 		wiretest.Of("CommitResponse", CommitResponse{Code: 3, Partitions: []partition.Code{1, 2}}),
 		wiretest.Of("FetchRequest", FetchRequest{Group: "g", Member: "m", MemberEpoch: 5, Partitions: []partition.ID{partitionID(1, 2)}}),
 		wiretest.Of("FetchResponse", FetchResponse{Code: 3, Partitions: []FetchAnswer{

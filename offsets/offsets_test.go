@@ -163,7 +163,7 @@ func FuzzRecord(f *testing.F) {
 
 func FuzzMessages(f *testing.F) {
 	f.Add(encodeMessage(&CommitRequest{Group: "g", Partitions: []PartitionCommit{{ID: partitionID(1, 2), Offset: 10}}}))
-	f.Add(encodeMessage(&RestoreRequest{Mark: "m", CommitRequest: CommitRequest{Group: "g"}}))
+	f.Add(encodeMessage(&RestoreRequest{Mark: "m", Group: "g"}))
 	f.Add(encodeMessage(&CommitResponse{Partitions: []partition.Code{1, 2}}))
 	f.Add(encodeMessage(&FetchRequest{Group: "g", Partitions: []partition.ID{partitionID(1, 1)}}))
 	f.Add(encodeMessage(&FetchResponse{Partitions: []FetchAnswer{{ID: partitionID(1, 1), Found: true}}}))

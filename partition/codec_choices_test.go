@@ -29,7 +29,7 @@ func TestChoicesEncodingMatchesGoldenFile(t *testing.T) {
 	for _, rec := range []Record{
 		create,
 		ChangeTopic{Topic: topic.ID, Expect: topicWithMarks(allSettings).Config, Config: topicWithMarks(keyHashSetting).Config},
-		RestoreTopic{CreateTopic: CreateTopic{Topic: topicWithMarks(retentionBytesSetting)}, Mark: "mark"},
+		RestoreTopic{Topic: topicWithMarks(retentionBytesSetting), Mark: "mark"},
 	} {
 		b := EncodeRecords([]Record{rec})
 		got = append(got, hex.EncodeToString(b))

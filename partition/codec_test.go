@@ -126,8 +126,8 @@ func allMessageCodecs() []messageCodec {
 	return []messageCodec{
 		codecOf(ProduceRequest{ID: id, Epoch: -1, Acks: AcksNone, TimeoutMs: 3}, wire.Decode[ProduceRequest]),
 		codecOf(ProduceResponse{Code: NotLeader, First: 1, Epoch: 2, Leader: 3}, wire.Decode[ProduceResponse]),
-		codecOf(ProduceIfRequest{ExpectedEnd: 4, ProduceRequest: ProduceRequest{ID: id, Epoch: 2, TimeoutMs: 3}}, wire.Decode[ProduceIfRequest]),
-		codecOf(ProduceIfResponse{Outcome: AppendAhead, End: 5, ProduceResponse: ProduceResponse{First: 1, Epoch: 4, Leader: 3}}, wire.Decode[ProduceIfResponse]),
+		codecOf(ProduceIfRequest{ExpectedEnd: 4, ID: id, Epoch: 2, TimeoutMs: 3}, wire.Decode[ProduceIfRequest]),
+		codecOf(ProduceIfResponse{Outcome: AppendAhead, End: 5, First: 1, Epoch: 4, Leader: 3}, wire.Decode[ProduceIfResponse]),
 		codecOf(ReadRequest{MaxWaitMs: 1, MinBytes: 2, MaxBytes: 3, Partitions: []ReadPartition{
 			{ID: id, Epoch: -1, From: 4, MaxBytes: 5}, {ID: ID{ridesTopicID, 6}, Epoch: 7, From: 8, MaxBytes: 9},
 		}}, wire.Decode[ReadRequest]),

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,12 +11,7 @@ func ids(list ...BrokerID) []BrokerID { return list }
 
 func activeBrokers(list ...BrokerID) func(BrokerID) bool {
 	return func(id BrokerID) bool {
-		for _, one := range list {
-			if one == id {
-				return true
-			}
-		}
-		return false
+		return slices.Contains(list, id)
 	}
 }
 

@@ -82,8 +82,6 @@ func batchSuffix(b log.Batch, from log.Offset) log.Batch {
 	return b
 }
 
-func offsetPtr(o log.Offset) *log.Offset { return &o }
-
 // Each case starts with a follower of broker 1 in epoch 5. Its log is [2, 10), is flushed up to 9
 // and ends in epoch 4. Its high watermark is 6, and it is in neither the ISR nor the ELR.
 func TestFollowerHandlesFetchResponses(t *testing.T) {
@@ -110,7 +108,7 @@ func TestFollowerHandlesFetchResponses(t *testing.T) {
 		{name: "high watermark may cover the appended records",
 			in: modifiedCopy(data(good), func(in *Answered) { in.Answer.HighWatermark = 12 }), want: Output{Append: good, HighWatermark: 12, Moved: true}},
 		{name: "log start follows up to the high watermark", in: fetchResponse(func(in *Answered) { in.Answer.Start = 8 }),
-			want: Output{Start: offsetPtr(8), HighWatermark: 8, Moved: true}},
+			want: Output{Start: new(log.Offset(8)), HighWatermark: 8, Moved: true}},
 		{name: "log start stays if it would pass the high watermark", in: fetchResponse(func(in *Answered) { in.Answer.Start = 9 }),
 			want: Output{HighWatermark: 8, Moved: true}},
 
@@ -131,25 +129,25 @@ func TestFollowerHandlesFetchResponses(t *testing.T) {
 		{name: "ignores a response for another last epoch", in: modifiedCopy(data(good), func(in *Answered) { in.Request.LastEpoch = 3 })},
 		{name: "ignores a divergence from before a truncation", in: modifiedCopy(divergingResponse(3, 4, 3, 5, true), func(in *Answered) { in.Request.Fetch = 12 })},
 
-		{name: "truncates where the leader's epoch ends (KIP-101)", in: divergingResponse(4, 7, 4, 10, true), want: Output{Truncate: offsetPtr(7)}},
-		{name: "truncates where the local epoch ends", in: divergingResponse(3, 9, 3, 8, true), want: Output{Truncate: offsetPtr(8)}},
-		{name: "truncates at the end of the previous epoch if it lacks the leader's (KIP-279)", in: divergingResponse(3, 9, 2, 7, true), want: Output{Truncate: offsetPtr(7)}},
-		{name: "ignores the end offset of an epoch that it lacks", in: divergingResponse(3, 6, 2, 7, true), want: Output{Truncate: offsetPtr(7)}},
-		{name: "truncates at the leader's offset if it has no matching epoch", in: divergingResponse(3, 7, log.NoEpoch, 0, false), want: Output{Truncate: offsetPtr(7)}},
-		{name: "truncates even if no record is removed (KAFKA-10706)", in: divergingResponse(3, 12, 3, 10, true), want: Output{Truncate: offsetPtr(10)}},
+		{name: "truncates where the leader's epoch ends (KIP-101)", in: divergingResponse(4, 7, 4, 10, true), want: Output{Truncate: new(log.Offset(7))}},
+		{name: "truncates where the local epoch ends", in: divergingResponse(3, 9, 3, 8, true), want: Output{Truncate: new(log.Offset(8))}},
+		{name: "truncates at the end of the previous epoch if it lacks the leader's (KIP-279)", in: divergingResponse(3, 9, 2, 7, true), want: Output{Truncate: new(log.Offset(7))}},
+		{name: "ignores the end offset of an epoch that it lacks", in: divergingResponse(3, 6, 2, 7, true), want: Output{Truncate: new(log.Offset(7))}},
+		{name: "truncates at the leader's offset if it has no matching epoch", in: divergingResponse(3, 7, log.NoEpoch, 0, false), want: Output{Truncate: new(log.Offset(7))}},
+		{name: "truncates even if no record is removed (KAFKA-10706)", in: divergingResponse(3, 12, 3, 10, true), want: Output{Truncate: new(log.Offset(10))}},
 		{name: "truncation below the high watermark lowers it and is lossy", in: divergingResponse(4, 5, 4, 10, true),
-			want: Output{Truncate: offsetPtr(5), Lossy: true, HighWatermark: 5, Moved: true}},
-		{name: "truncation below the log start resets the log", in: divergingResponse(4, 1, 4, 10, true), want: Output{Reset: offsetPtr(2), HighWatermark: 2, Moved: true}},
+			want: Output{Truncate: new(log.Offset(5)), Lossy: true, HighWatermark: 5, Moved: true}},
+		{name: "truncation below the log start resets the log", in: divergingResponse(4, 1, 4, 10, true), want: Output{Reset: new(log.Offset(2)), HighWatermark: 2, Moved: true}},
 		{name: "ISR member stops instead of resetting after a divergence", change: inISR, in: divergingResponse(4, 1, 4, 10, true), fail: true},
 		{name: "resets the log if only records that the leader deleted would remain", in: modifiedCopy(divergingResponse(4, 7, 4, 10, true), withLeaderLogStart(7)),
-			want: Output{Reset: offsetPtr(7), HighWatermark: 7, Moved: true}},
+			want: Output{Reset: new(log.Offset(7)), HighWatermark: 7, Moved: true}},
 		{name: "ISR member keeps committed records that the leader deleted", change: inISR, in: modifiedCopy(divergingResponse(4, 7, 4, 10, true), withLeaderLogStart(7)),
-			want: Output{Truncate: offsetPtr(7)}},
+			want: Output{Truncate: new(log.Offset(7))}},
 		{name: "rejects a negative truncation offset", in: divergingResponse(4, -1, 4, 10, true), fault: true, want: Output{Delay: minFollowerBackoff}},
 
-		{name: "log beyond the leader's end is truncated to it", in: errorResponse(partition.OutOfRange, 2, 7), want: Output{Truncate: offsetPtr(7)}},
+		{name: "log beyond the leader's end is truncated to it", in: errorResponse(partition.OutOfRange, 2, 7), want: Output{Truncate: new(log.Offset(7))}},
 		{name: "log below the leader's start is reset to it (KAFKA-9491)", in: errorResponse(partition.OutOfRange, 15, 20),
-			want: Output{Reset: offsetPtr(15), HighWatermark: 15, Moved: true}},
+			want: Output{Reset: new(log.Offset(15)), HighWatermark: 15, Moved: true}},
 		{name: "ISR member stops instead of resetting when out of range", change: inISR, in: errorResponse(partition.OutOfRange, 15, 20), fail: true},
 		{name: "ELR member stops instead of resetting when out of range", change: inELR, in: errorResponse(partition.OutOfRange, 15, 20), fail: true},
 		{name: "retries a spurious out of range error", in: errorResponse(partition.OutOfRange, 2, 20), want: Output{Delay: minFollowerBackoff}},
@@ -386,7 +384,7 @@ func TestFollowerResetsLogOnlyAfterLeavingISR(t *testing.T) {
 	newer.PartitionEpoch, newer.ISR = 14, brokerIDs{1}
 	require.True(t, f.Step(testStartTime, MetadataChanged{State: newer}).Left)
 	require.NoError(t, f.Failed())
-	require.Equal(t, offsetPtr(15), f.Step(testStartTime, errorResponse(partition.OutOfRange, 15, 20)).Reset)
+	require.Equal(t, new(log.Offset(15)), f.Step(testStartTime, errorResponse(partition.OutOfRange, 15, 20)).Reset)
 	f.Step(testStartTime, LogWritten{Start: 15, End: 15, Flushed: 15, LastEpoch: log.NoEpoch})
 	require.NoError(t, f.Check())
 }

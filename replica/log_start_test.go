@@ -50,13 +50,13 @@ func TestFollowerReportsLogStartInsideBatch(t *testing.T) {
 		require.True(t, ok)
 		return p.Start
 	}
-	require.Equal(t, offsetPtr(6), trimRequested(6))
+	require.Equal(t, new(log.Offset(6)), trimRequested(6))
 	require.Equal(t, log.Offset(2), reportedStart(), "it has not done so yet")
 	require.True(t, f.Step(testStartTime, LogTrimmed{Start: 4, Below: 6}).Ack)
 	require.Equal(t, log.Offset(6), reportedStart())
 	require.False(t, f.Step(testStartTime, LogTrimmed{Start: 4, Below: 6}).Ack, "the log start has not changed")
 	require.Nil(t, trimRequested(6))
-	require.Equal(t, offsetPtr(8), trimRequested(8))
+	require.Equal(t, new(log.Offset(8)), trimRequested(8))
 
 	f.Step(testStartTime, divergingResponse(3, 5, 3, 5, true))
 	f.Step(testStartTime, LogWritten{Start: 4, End: 5, Flushed: 5, LastEpoch: 3})

@@ -117,9 +117,9 @@ func (l *modelLog) read(from, upTo log.Offset, maxBatches int) []byte {
 // prefixHash returns a hash of all batches below end. Logs with equal hashes are identical up to
 // there.
 func (l *modelLog) prefixHash(end log.Offset) uint64 {
-	for i := len(l.batches) - 1; i >= 0; i-- {
-		if l.batches[i].Next() <= end {
-			return l.batches[i].hash
+	for _, v := range slices.Backward(l.batches) {
+		if v.Next() <= end {
+			return v.hash
 		}
 	}
 	return 0

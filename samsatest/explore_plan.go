@@ -198,7 +198,7 @@ func planOutages(arrivals []arrival, advances []advance, inputs int) (all []inje
 	slots := slices.DeleteFunc(slices.Clone(arrivals), func(a arrival) bool { return !a.cron })
 	for _, a := range firstArrivals(arrivals) {
 		// It outlasts any timeout that the scenario waits for.
-		i := injection{action: outage, point: point{stream: a.stream}, delay: a.at, length: min(advances[0].length, maxOutage), inputs: inputs}
+		i := injection{action: outage, stream: a.stream, delay: a.at, length: min(advances[0].length, maxOutage), inputs: inputs}
 		if len(slots) > 0 {
 			i.length, i.end = outageBesideCron(a, slots, min(i.length, advances[0].length/2)), advances[0].end
 		}
@@ -246,7 +246,7 @@ func withLongOutages(outages []injection, arrivals []arrival) []injection {
 		}
 		length := min(longOutage(a, slots, end), maxOutage).Round(time.Second)
 		if !a.cron && length > short {
-			long = append(long, injection{action: outage, point: point{stream: a.stream}, delay: a.at, length: length, inputs: inputs, end: end, long: true})
+			long = append(long, injection{action: outage, stream: a.stream, delay: a.at, length: length, inputs: inputs, end: end, long: true})
 		}
 	}
 	slices.SortStableFunc(long, func(a, b injection) int { return cmp.Compare(a.name(), b.name()) })
@@ -288,7 +288,7 @@ func planLags(consumed []stream) (all []injection) {
 			candidates = append(candidates, stream{kind: callPoint, group: s.group})
 		}
 		for _, c := range candidates {
-			if i := (injection{action: lag, point: point{stream: c}}); !slices.Contains(all, i) {
+			if i := (injection{action: lag, stream: c}); !slices.Contains(all, i) {
 				all = append(all, i)
 			}
 		}
@@ -321,7 +321,7 @@ func planTrials(all []injection, budget int, pairs bool, seed uint64) (trials []
 	slices.SortFunc(singles, byRank)
 	drawn := make(map[injection]int)
 	for i, s := range singles {
-		share := injection{action: s.trial[0].action, point: point{stream: s.trial[0].stream}}
+		share := injection{action: s.trial[0].action, stream: s.trial[0].stream}
 		singles[i].rank = drawn[share]
 		drawn[share]++
 	}

@@ -48,7 +48,7 @@ func TestPlanOutages(t *testing.T) {
 	plain, cron := stream{callPoint, "g", "a"}, stream{callPoint, "report", "slots"}
 	handled, slots := []arrival{{plain, time.Second, false}, {plain, time.Minute, false}}, []arrival{{cron, time.Minute, true}, {cron, 11 * time.Minute, true}}
 	one := func(s stream, delay, length time.Duration) []injection {
-		return []injection{{action: outage, point: point{stream: s}, delay: delay, length: length, inputs: 3}}
+		return []injection{{action: outage, stream: s, delay: delay, length: length, inputs: 3}}
 	}
 	onTime := func(all ...[]injection) (fixed []injection) {
 		for _, i := range slices.Concat(all...) {
@@ -130,7 +130,7 @@ func TestOutputOfCronJobGetsOnlyALongOutage(t *testing.T) {
 		require.Equal(t, []string{"outage:report:slots"}, namesOf(short), name)
 		want := slices.Clone(short)
 		if c.want > 0 {
-			want = append(want, injection{action: outage, point: point{stream: plain}, delay: c.at, length: c.want, inputs: 3, end: end, long: true})
+			want = append(want, injection{action: outage, stream: plain, delay: c.at, length: c.want, inputs: 3, end: end, long: true})
 		}
 		require.Equal(t, want, withLongOutages(short, arrivals), name)
 		require.Empty(t, withLongOutages(nil, arrivals), "without exactly one Advance")
@@ -148,7 +148,7 @@ func TestOmittedTrialsAreNamedByKind(t *testing.T) {
 }
 
 func TestSampleCoversEachActionAndStreamAndDependsOnlyOnItsSeed(t *testing.T) {
-	all := []injection{{action: lag, point: point{stream: stream{group: "g"}}}}
+	all := []injection{{action: lag, group: "g"}}
 	for i := range 100 {
 		all = append(all, injection{action: crashAfter, point: point{stream{callPoint, "g", "t"}, fmt.Sprint(i), 1}})
 	}

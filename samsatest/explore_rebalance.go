@@ -92,7 +92,7 @@ func (r *exploredRun) endsHandover(in *instance, call testhook.Call) (ends bool)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, rec := range call.Records {
-		key := point{stream: stream{group: call.Group}, key: keyOf(rec)}
+		key := point{group: call.Group, key: keyOf(rec)}
 		if r.firstHandlers[key] == nil {
 			r.firstHandlers[key] = in
 		}

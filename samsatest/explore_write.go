@@ -108,11 +108,12 @@ func isApplicationTransaction() bool {
 func describeWrite(w testhook.Write, s stream, keys []string) string {
 	switch {
 	case s.kind == commitPoint:
-		text := fmt.Sprintf("%q commits", s.group)
+		var text strings.Builder
+		fmt.Fprintf(&text, "%q commits", s.group)
 		for _, next := range w.Records {
-			text += fmt.Sprintf(" %s/%d@%d", next.Topic, next.Number, next.Offset)
+			fmt.Fprintf(&text, " %s/%d@%d", next.Topic, next.Number, next.Offset)
 		}
-		return text
+		return text.String()
 	case s.kind == transactionPoint:
 		return "commits a transaction"
 	case keys[0] == "":

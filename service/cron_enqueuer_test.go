@@ -59,8 +59,7 @@ func withEnqueuer(t *testing.T, test func(*testing.T, *enqueuerFixture)) {
 
 // lastEntry returns the last entry and its offset, once the latest transaction has its marker.
 func (f *enqueuerFixture) lastEntry(t *testing.T) (cron.Entry, samsa.Offset) {
-	time.Sleep(time.Second)
-	synctest.Wait()
+	synctest.Sleep(time.Second)
 	last, offset, err := f.readLast(t.Context())
 	require.NoError(t, err)
 	return last, offset
@@ -76,7 +75,7 @@ func (f *enqueuerFixture) mustAppendAfter(t *testing.T, offset samsa.Offset) (wa
 func (f *enqueuerFixture) appendFirstEntry(t *testing.T, committed samsa.Offset) {
 	f.mustAppendAfter(t, -1)
 	f.lastEntry(t)
-	commit := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: f.topic.Codec.Name}, Offset: committed, Epoch: -1}
+	commit := samsa.Position{Topic: f.topic.Codec.Name, Offset: committed, Epoch: -1}
 	require.NoError(t, f.client.Group(f.group).Commit(t.Context(), commit))
 }
 
@@ -246,8 +245,7 @@ func TestCronEnqueuerPublishesADenialAsAPauseWithoutState(t *testing.T) {
 		defer cancel()
 		ended := make(chan error, 1)
 		go func() { ended <- f.run(ctx) }()
-		time.Sleep(cronClockInterval / 2)
-		synctest.Wait()
+		synctest.Sleep(cronClockInterval / 2)
 		report := pause.Reports(f.client)[f.group]
 		require.NotEmpty(t, report.Paused)
 		require.True(t, report.Stateless)

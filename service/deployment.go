@@ -39,11 +39,10 @@ type deployment struct {
 
 // newDeployment validates cfg. It opens no port and writes no file.
 func newDeployment(cfg Config) (*deployment, error) {
-	d := &deployment{store: cfg.Backup, settings: make(host.Settings), variables: host.Variables(cfg.Env), Options: host.Options{
+	d := &deployment{store: cfg.Backup, settings: make(host.Settings), variables: host.Variables(cfg.Env),
 		ID: int(cfg.Broker.ID), Broker: cfg.Broker, ShutdownTimeout: cfg.ShutdownTimeout, ShutdownDelay: cfg.ShutdownDelay,
 		BackupInterval: cfg.BackupInterval, BackupKeep: cfg.BackupKeep,
-		Native: host.Endpoint{Listen: cfg.Listen, Advertise: cfg.Broker.Addr}, Certs: cfg.Certs, BrokerName: cfg.BrokerName, Insecure: cfg.Insecure,
-	}}
+		Native: host.Endpoint{Listen: cfg.Listen, Advertise: cfg.Broker.Addr}, Certs: cfg.Certs, BrokerName: cfg.BrokerName, Insecure: cfg.Insecure}
 	for _, name := range cfg.Hosts {
 		if err := host.ValidateHostName(name); err != nil {
 			return nil, fmt.Errorf("Config.Hosts: %w", err)

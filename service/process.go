@@ -100,10 +100,11 @@ type processInput struct {
 //
 // If the name or the state is taken, the process has no input, or [App.Run] has been called already, Run fails.
 func NewProcess[S any](a *App, name string, state State[S], options ...HandlerOption) *Process[S] {
-	p := &Process[S]{state: state, processPlan: processPlan{
-		app: a, name: name, stateName: state.Codec.Name, inputs: make(map[string]*processInput), functions: make(map[string]processFunc),
+	p := &Process[S]{
+		state: state,
+		app:   a, name: name, stateName: state.Codec.Name, inputs: make(map[string]*processInput), functions: make(map[string]processFunc),
 		barrier: process.NewBarrier(a.client, name), trimmer: a.newProcessTrimmer(name),
-	}}
+	}
 	cfg := a.handlerConfig(name, topics.InboxTopic(name), nil, options)
 	if err := p.declare(cfg); err != nil {
 		p.fail(err)

@@ -190,7 +190,7 @@ func TestPlainConsumerWarnsOfARetiredCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := openFixture(t, Config{})
 		f.sendToInbox("a")
-		pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "inbox"}, Metadata: deploy.Retire("")}
+		pos := samsa.Position{Topic: "inbox", Metadata: deploy.Retire("")}
 		require.NoError(t, f.Client().Group("relay").Commit(t.Context(), pos))
 		consumer, err := f.Client().NewConsumer(samsa.ConsumerConfig{Group: "relay", Topics: []string{"inbox"}})
 		require.NoError(t, err)

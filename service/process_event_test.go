@@ -64,7 +64,7 @@ func (b journalBuild) open(t *testing.T, c *samsatest.Cluster) *appFixture {
 		case "1":
 			return SetTimer(ctx, "timer", time.Minute)
 		case "404":
-			other := &samsa.DecodeError{TopicPartition: samsa.TopicPartition{Topic: "prices"}, Err: errPlanned}
+			other := &samsa.DecodeError{Topic: "prices", Err: errPlanned}
 			return handle.Permanent(other)
 		}
 		return nil

@@ -198,7 +198,7 @@ func TestProcessRefusesAnotherStateUntilItStartsOver(t *testing.T) {
 			for _, group := range []string{"script.inputs", "script.timers"} {
 				require.NoError(t, c.Client().Group(group).Delete(t.Context()))
 			}
-			for _, topic := range strings.Fields(regexp.MustCompile(`and the topics ([^"]+)`).FindStringSubmatch(f.logged())[1]) {
+			for topic := range strings.FieldsSeq(regexp.MustCompile(`and the topics ([^"]+)`).FindStringSubmatch(f.logged())[1]) {
 				if err := c.Client().DeleteTopic(t.Context(), topic); !errors.Is(err, samsa.ErrUnknownTopic) {
 					require.NoError(t, err)
 				}

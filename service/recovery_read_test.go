@@ -62,7 +62,7 @@ func stalledArchive(t *testing.T, prefix string) stalledStore {
 		}
 	}
 	for _, group := range []string{"readers", "consumers", "moved", "deleted"} {
-		require.NoError(t, client.Group(group).Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "events"}, Offset: 1}))
+		require.NoError(t, client.Group(group).Commit(ctx, samsa.Position{Topic: "events", Offset: 1}))
 	}
 	require.NoError(t, client.AddSuperUser(ctx, "User:root"))
 	store := stalledStore{storetest.Memory(), prefix, make(chan struct{})}
@@ -150,7 +150,7 @@ func callsThatFailWithRecovery(ctx context.Context, a *App) map[string]clientCal
 			return len(sent), err
 		}},
 		"Group.Commit": {nil, func() (any, error) {
-			return nil, client.Group("moved").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "events"}})
+			return nil, client.Group("moved").Commit(ctx, samsa.Position{Topic: "events"})
 		}},
 		"Group.Delete":  {nil, func() (any, error) { return nil, client.Group("deleted").Delete(ctx) }},
 		"DeleteBefore":  {samsa.Offset(1), func() (any, error) { return client.Topic("altered").Partition(0).DeleteBefore(ctx, 1) }},

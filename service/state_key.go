@@ -35,7 +35,7 @@ func checkDeclaredKey(ctx context.Context, declaredKey func() string) error {
 		return nil
 	}
 	return &samsa.DecodeError{
-		TopicPartition: samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}, Offset: rec.Offset,
+		Topic: rec.Topic, Partition: rec.Partition, Offset: rec.Offset,
 		Err: fmt.Errorf("%w: it has %.100q, and the declared Key gives %.100q; declare the sender's Key or none, or use a process",
 			keystate.ErrOtherKey, rec.Key, declared),
 	}

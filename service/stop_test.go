@@ -214,7 +214,7 @@ func TestRebalanceGivesOnlyGraceUnlessTheInstanceStops(t *testing.T) {
 				<-ctx.Done()
 				return ctx.Err()
 			}, func(c *handle.Config) { c.Timeout = 0 })
-			for _, key := range strings.Split("abcdefgh", "") {
+			for key := range strings.SplitSeq("abcdefgh", "") {
 				require.NoError(t, topic.Send(t.Context(), f.App, key))
 			}
 			stop := f.goRun()

@@ -30,8 +30,7 @@ func newEchoCaller(tb testing.TB) transport.Node {
 
 func BenchmarkNetworkCall(b *testing.B) {
 	req := transport.Frame{Kind: 1, Head: make([]byte, 100), Data: [][]byte{make([]byte, 4096)}}
-	cancelable, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	cancelable := b.Context()
 	for name, ctx := range map[string]context.Context{"background": context.Background(), "cancellable": cancelable} {
 		b.Run(name, func(b *testing.B) {
 			a := newEchoCaller(b)

@@ -237,7 +237,7 @@ func (cmd command) usage() string { return strings.TrimSpace(cmd.name + " " + cm
 
 // argCount returns the minimum and maximum number of positional arguments.
 func (cmd command) argCount() (minArgs, maxArgs int) {
-	for _, arg := range strings.Fields(cmd.argsSynopsis) {
+	for arg := range strings.FieldsSeq(cmd.argsSynopsis) {
 		maxArgs++
 		if !strings.HasPrefix(arg, "[") {
 			minArgs++

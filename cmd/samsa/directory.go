@@ -217,14 +217,15 @@ func verifyLogs(*flagSet) func(*invocation) error {
 
 // formatReport returns a one-line, human-readable summary of a report.
 func formatReport(dir string, r log.Report) string {
-	text := fmt.Sprintf("%s: offsets %d to %d, %d batches, %d bytes", dir, r.Start, r.End, r.Batches, r.Bytes)
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s: offsets %d to %d, %d batches, %d bytes", dir, r.Start, r.End, r.Batches, r.Bytes)
 	for _, bad := range r.Damage {
-		text += fmt.Sprintf("; damaged: %v", bad)
+		fmt.Fprintf(&text, "; damaged: %v", bad)
 	}
 	for _, hint := range r.Hints {
-		text += fmt.Sprintf("; will be made again: %v", hint)
+		fmt.Fprintf(&text, "; will be made again: %v", hint)
 	}
-	return text
+	return text.String()
 }
 
 // metadataLogError explains what to do instead of repairing a voter's metadata log. An empty

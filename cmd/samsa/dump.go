@@ -110,9 +110,9 @@ func logBatches(l *log.Log, from log.Offset) iter.Seq2[log.Batch, error] {
 // partitionFromDirName returns the partition that a directory is named after.
 func partitionFromDirName(dir string) (string, samsa.PartitionID) {
 	name, _, _ := strings.Cut(osfile.UnescapeName(filepath.Base(filepath.Clean(dir))), "~")
-	if at := strings.LastIndexByte(name, '-'); at > 0 {
-		if n, err := strconv.ParseInt(name[at+1:], 10, 32); err == nil {
-			return name[:at], samsa.PartitionID(n)
+	if topic, number, ok := strings.CutLast(name, "-"); ok && topic != "" {
+		if n, err := strconv.ParseInt(number, 10, 32); err == nil {
+			return topic, samsa.PartitionID(n)
 		}
 	}
 	return name, 0

@@ -116,7 +116,7 @@ func TestGroupResetWarnsBeforeCreatingGroup(t *testing.T) {
 }
 
 func TestLagLimitFailsIfLagIsUnknown(t *testing.T) {
-	info := samsa.GroupInfo{Name: "mail", Partitions: []samsa.GroupPartition{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, End: -1}}}
+	info := samsa.GroupInfo{Name: "mail", Partitions: []samsa.GroupPartition{{Topic: "orders", End: -1}}}
 	require.NoError(t, checkLagLimits(info, nil, -1, 0))
 	require.ErrorContains(t, checkLagLimits(info, nil, 100, 0), "the lag of group mail in orders/0 is unknown")
 	require.ErrorContains(t, checkLagLimits(info, nil, -1, time.Minute), "is unknown")

@@ -144,7 +144,7 @@ func openLocalBroker(t *testing.T, dir string) localBroker {
 func (b localBroker) run(line, input string) (code int, stdout, stderr string) {
 	b.t.Helper()
 	var out, errOut bytes.Buffer
-	c := &invocation{Console: cli.Console{In: strings.NewReader(input), Out: &out, Err: &errOut}, interruptCtx: b.t.Context(), client: b.Client()}
+	c := &invocation{In: strings.NewReader(input), Out: &out, Err: &errOut, interruptCtx: b.t.Context(), client: b.Client()}
 	cmd, _, args := findCommand(strings.Fields(line))
 	f, work := cmd.newFlagSet(c, new(cli.Dialer))
 	var err error

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -264,12 +265,13 @@ func (s *server) addresses() serverAddresses {
 
 func (a serverAddresses) print(c *invocation) error {
 	name := fmt.Sprintf("broker %d", a.ID)
-	nativeAddrs := a.Addr
+	var nativeAddrs strings.Builder
+	nativeAddrs.WriteString(a.Addr)
 	kafkaAddrs := a.Kafka
 	if len(a.Brokers) > 0 {
 		name = fmt.Sprintf("%d brokers", len(a.Brokers))
 		for _, b := range a.Brokers[1:] {
-			nativeAddrs += "," + b.Addr
+			nativeAddrs.WriteString("," + b.Addr)
 			if b.Kafka != "" {
 				kafkaAddrs += "," + b.Kafka
 			}
@@ -277,7 +279,7 @@ func (a serverAddresses) print(c *invocation) error {
 	}
 	return c.PrintJSONOrTable(a, func(row func(...any)) {
 		row(name + ", in " + cmp.Or(a.Dir, "memory; -dir keeps the data"))
-		row("  Samsa", nativeAddrs)
+		row("  Samsa", nativeAddrs.String())
 		row("  Kafka", cmp.Or(kafkaAddrs, host.Off))
 		row("  page", cmp.Or(a.Page, host.Off))
 		if a.Health != "" {

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
@@ -103,7 +102,7 @@ func TestStatusExitCodeFollowsSeverity(t *testing.T) {
 		_, v := startVirtualCluster(t, 1)
 		for kind, want := range map[health.Kind]int{health.LostVote: 3, health.Damaged: 3, health.StalledGroup: 0, health.DeadLetters: 0, health.Unchecked: 0} {
 			var stderr strings.Builder
-			c := &invocation{Console: cli.Console{Out: io.Discard, Err: &stderr}, ctx: t.Context(), client: v.client}
+			c := &invocation{Out: io.Discard, Err: &stderr, ctx: t.Context(), client: v.client}
 			problem := health.Problem{Kind: kind, Severity: kind.Severity(), Message: "Message\x1b.", Remedy: "Remedy."}
 			require.Equal(t, want, c.ReportError(c.printStatus(health.Report{Problems: []health.Problem{problem}}, health.Degraded)), kind)
 			require.Contains(t, stderr.String(), `Message\x1b. Remedy.`, kind)

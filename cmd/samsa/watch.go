@@ -55,8 +55,7 @@ func (c *invocation) renderOnceOrWatch(repeat bool, render func() error) error {
 // withoutProblemMessage returns an empty cli.ProblemFoundError if err is a cli.ProblemFoundError, and nil
 // otherwise. This sets the exit code without printing the message again.
 func withoutProblemMessage(err error) error {
-	var found cli.ProblemFoundError
-	if errors.As(err, &found) {
+	if _, ok := errors.AsType[cli.ProblemFoundError](err); ok {
 		return cli.ProblemFoundError("")
 	}
 	return nil

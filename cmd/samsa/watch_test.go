@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
@@ -24,7 +23,7 @@ func TestWatchFlagRefreshesAndExitsWithLastStatus(t *testing.T) {
 		interruptCtx, interrupt := context.WithTimeout(t.Context(), 5*time.Second)
 		defer interrupt()
 		var out bytes.Buffer
-		c := &invocation{Console: cli.Console{Out: &out, Err: io.Discard, CanClearScreen: true}, interruptCtx: interruptCtx, timeout: time.Second, args: []string{"mail"}, client: client}
+		c := &invocation{Out: &out, Err: io.Discard, CanClearScreen: true, interruptCtx: interruptCtx, timeout: time.Second, args: []string{"mail"}, client: client}
 		c.resetTimeout()
 		time.AfterFunc(time.Second, func() {
 			producer, err := client.NewProducer(samsa.ProducerConfig{})

@@ -24,7 +24,7 @@ type demo struct {
 // runDemo starts the brokers and the service. While the service is running, it kills one broker
 // with kill -9 and later restarts it.
 func runDemo(ctx context.Context) {
-	for _, addr := range strings.Split(*brokerAddrs, ",") { // Fail early if an address is in use.
+	for addr := range strings.SplitSeq(*brokerAddrs, ",") { // Fail early if an address is in use.
 		listener, err := net.Listen("tcp", addr)
 		exitOnError(err)
 		exitOnError(listener.Close())

@@ -180,8 +180,7 @@ func TestCloseFromRecordsLoopOrCallbackTimesOut(t *testing.T) {
 						f.assignPartitions(testPartitionID(0))
 					}
 				}
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				require.Positive(t, closed)
 				require.LessOrEqual(t, closed, shutdownTimeout)
 				require.Positive(t, f.committedOffset(testPartitionID(0)))

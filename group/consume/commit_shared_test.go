@@ -102,7 +102,7 @@ func TestConcurrentCommitsShareARequest(t *testing.T) {
 }
 
 func recordAt(n int, offset log.Offset) Record {
-	return Record{Topic: "a", Partition: partition.PartitionID(n), Record: log.Record{Offset: offset}}
+	return Record{Topic: "a", Partition: partition.PartitionID(n), Offset: offset}
 }
 
 // startCommit returns when the call is in flight or waiting.

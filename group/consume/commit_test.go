@@ -115,8 +115,7 @@ func TestProcessedRecordsAreAutoCommitted(t *testing.T) {
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			if rec.Offset == 4 {
-				time.Sleep(1100 * time.Millisecond)
-				synctest.Wait()
+				synctest.Sleep(1100 * time.Millisecond)
 				require.EqualValues(t, 4, f.committedOffset(testPartitionID(0)), "the current record is not finished")
 				require.EqualValues(t, 1, f.commitRequests[0].Partitions[0].Epoch)
 				break
@@ -211,7 +210,7 @@ func TestCommitSendsTheHighestRecordOfEachPartition(t *testing.T) {
 			p.progress.markDelivered(9, 1)
 		}
 		record := func(n partition.PartitionID, offset log.Offset, epoch log.Epoch) Record {
-			return Record{Topic: "a", Partition: n, Epoch: epoch, Record: log.Record{Offset: offset}}
+			return Record{Topic: "a", Partition: n, Epoch: epoch, Offset: offset}
 		}
 		require.NoError(t, c.Commit(t.Context(), record(0, 2, 1), record(1, 7, 1), record(0, 4, 1), record(0, 4, log.NoEpoch), record(1, 6, 1)))
 		want := []offsets.PartitionCommit{{ID: testPartitionID(0), Offset: 5, Epoch: 1}, {ID: testPartitionID(1), Offset: 8, Epoch: 1}}
@@ -221,7 +220,7 @@ func TestCommitSendsTheHighestRecordOfEachPartition(t *testing.T) {
 
 func TestCommitValidatesTheHighestRecordOfEachPartition(t *testing.T) {
 	record := func(n partition.PartitionID, offset log.Offset) Record {
-		return Record{Topic: "a", Partition: n, Epoch: 1, Record: log.Record{Offset: offset}}
+		return Record{Topic: "a", Partition: n, Epoch: 1, Offset: offset}
 	}
 	for name, tt := range map[string]struct {
 		recs     []Record // offsets 5 to 9 have been delivered

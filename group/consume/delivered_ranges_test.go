@@ -61,7 +61,7 @@ func TestDeliveredRangesOutlastOnlyElectionsWithoutLoss(t *testing.T) {
 
 func recordsAt(offsets ...log.Offset) (recs []Record) {
 	for _, offset := range offsets {
-		recs = append(recs, Record{Topic: "a", Epoch: 1, Record: log.Record{Offset: offset}})
+		recs = append(recs, Record{Topic: "a", Epoch: 1, Offset: offset})
 	}
 	return recs
 }

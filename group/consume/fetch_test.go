@@ -96,8 +96,7 @@ func TestFetchBufferStaysWithinLimit(t *testing.T) {
 		for _, c := range []*Consumer{c, wide} {
 			f.withLock(func() { f.fetchCount = 0 })
 			for range c.Records(t.Context()) {
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				c.mu.Lock()
 				buffered := c.buffered.Total()
 				c.mu.Unlock()

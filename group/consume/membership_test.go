@@ -61,8 +61,7 @@ func TestRevocationCommitsBeforeOnRevoked(t *testing.T) {
 			seen[rec.Partition]++
 			if rec.Partition == 0 && rec.Offset == 3 {
 				f.assignPartitions(testPartitionID(1))
-				time.Sleep(10 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(10 * time.Second)
 				owned := f.heartbeats[len(f.heartbeats)-1].Owned
 				require.Contains(t, owned, testPartitionID(0), "the partition is held while the body processes its record")
 			}
@@ -94,8 +93,7 @@ func TestRevocationWaitsOnlyForPartitionBeingProcessed(t *testing.T) {
 				synctest.Wait()
 				require.Equal(t, []partition.ID{testPartitionID(0)}, f.heartbeats[len(f.heartbeats)-1].Owned)
 				f.assignPartitions(testPartitionID(2))
-				time.Sleep(20 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(20 * time.Second)
 				require.Contains(t, f.heartbeats[len(f.heartbeats)-1].Owned, testPartitionID(0))
 				time.AfterFunc(time.Second, func() { f.appendRecords(testPartitionID(2), 1) })
 			}
@@ -254,8 +252,7 @@ func TestUnknownTopicDoesNotBlockRevocation(t *testing.T) {
 		readRecords(t, t.Context(), c, 1)
 		assign := func(ids ...partition.ID) {
 			f.assignPartitions(ids...)
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 		}
 		assign(testPartitionID(0), testPartitionID(1), deletedPartition)
 		assign(deletedPartition)

@@ -117,7 +117,7 @@ func (c *Consumer) stateForTest() testhook.ConsumerState {
 		s.Partitions = append(s.Partitions, testhook.Partition{Topic: tp.Topic, Number: int(tp.Partition)})
 	}
 	for _, p := range c.partitions {
-		pos := testhook.Position{Partition: testhook.Partition{Topic: p.name.Topic, Number: int(p.name.Partition)}, TopicID: p.id.Topic, Next: -1, Paused: p.paused}
+		pos := testhook.Position{Topic: p.name.Topic, Number: int(p.name.Partition), TopicID: p.id.Topic, Next: -1, Paused: p.paused}
 		if p.hasPosition {
 			pos.Next = int64(p.nextOffset)
 		}
@@ -139,7 +139,7 @@ func (c *Consumer) interceptCommit(commit func() error) (err error) {
 	if r == nil || c.belongsToHandler() {
 		return commit()
 	}
-	fault, triggered := r.Intercept(c.testHooks.observer, testhook.Write{Target: testhook.Target{Group: c.cfg.Group}}, func() bool {
+	fault, triggered := r.Intercept(c.testHooks.observer, testhook.Write{Group: c.cfg.Group}, func() bool {
 		err = commit()
 		return err == nil
 	})

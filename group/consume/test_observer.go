@@ -12,7 +12,7 @@ import (
 // This file lets a [testhook.Observer] follow and delay a consumer. It is unused outside a test cluster.
 
 func describeForTest(rec *Record) testhook.Record {
-	return testhook.Record{Partition: testhook.Partition{Topic: rec.Topic, Number: int(rec.Partition)}, Offset: int64(rec.Offset), Key: rec.Key, Value: rec.Value}
+	return testhook.Record{Topic: rec.Topic, Number: int(rec.Partition), Offset: int64(rec.Offset), Key: rec.Key, Value: rec.Value}
 }
 
 func (c *Consumer) beginObservedCall(recs ...testhook.Record) (end func(error) bool, ok bool) {

@@ -41,8 +41,7 @@ func (c *Consumer) validatePosition(p *partitionState, id partition.ID, at offse
 		to, err = c.cluster.ValidateOffset(ctx, p.name.Topic, id, at.offset, at.epoch)
 		return err
 	})
-	var code partition.Code
-	if errors.As(err, &code) {
+	if code, ok := errors.AsType[partition.Code](err); ok {
 		c.reportUnreadablePartition(id, code)
 	}
 	c.mu.Lock()

@@ -57,7 +57,7 @@ func (f *fixture) beginTerm() {
 	host, sequencer := newFakeHost(f.t)
 	f.fakeHost = host
 	f.Transactions = NewTransactions(sequencer, TransactionConfig{
-		Config:        txn.Config{NewProducerID: func() int64 { return int64(len(f.producers) + 1) }},
+		NewProducerID: func() int64 { return int64(len(f.producers) + 1) },
 		Meter:         f.meter,
 		FirstVersion:  firstVersion,
 		ScheduleTick:  f.scheduleTick,

@@ -22,7 +22,7 @@ func (g *Group) Acknowledge(now time.Time, r *FetchRequest) (results []Partition
 		g.Undo(r.Holder, r.Undelivered)
 	}
 	results = make([]PartitionResult, len(r.Partitions))
-	renewal := &lease{Holder: Holder{Member: r.Member, Session: r.Session}, deadline: now.Add(g.config.LockDuration)}
+	renewal := &lease{Member: r.Member, Session: r.Session, deadline: now.Add(g.config.LockDuration)}
 	for i, in := range r.Partitions {
 		code := &results[i].AckCode
 		switch {

@@ -73,14 +73,14 @@ func TestLeaseEnds(t *testing.T) {
 		"not when a member left":  {func(f *fixture) { f.heartbeat("a", Leave, 1); f.elapse(time.Minute - 1) }, ""},
 		"when its member expires": {func(f *fixture) { f.elapse(45 * time.Second) }, "0-1#2"},
 		"with an eviction":        {func(f *fixture) { f.Evict("a") }, "0-1#2"},
-		"with its session":        {request(FetchRequest{Holder: Holder{Member: "a"}, Close: true}), "0-1#2"},
-		"not with another":        {request(FetchRequest{Holder: Holder{Member: "a", Session: 1}, Close: true}), ""},
-		"when it has moved":       {request(FetchRequest{Holder: Holder{Member: "a", Session: 1}, Partitions: added}), "0-1#2"},
-		"not in the same session": {request(FetchRequest{Holder: Holder{Member: "a"}, Partitions: added}), ""},
-		"not for another member":  {request(FetchRequest{Holder: Holder{Member: "b", Session: 1}, Partitions: added}), ""},
-		"undelivered":             {request(FetchRequest{Holder: Holder{Member: "a", Serial: 3}, Undelivered: 1}), "0-1#1"},
-		"the last undelivered":    {request(FetchRequest{Holder: Holder{Member: "a", Serial: 1}, Undelivered: 1}), "0-1#1"},
-		"not if it was delivered": {request(FetchRequest{Holder: Holder{Member: "a", Serial: 3}, Undelivered: 2}), ""},
+		"with its session":        {request(FetchRequest{Member: "a", Close: true}), "0-1#2"},
+		"not with another":        {request(FetchRequest{Member: "a", Session: 1, Close: true}), ""},
+		"when it has moved":       {request(FetchRequest{Member: "a", Session: 1, Partitions: added}), "0-1#2"},
+		"not in the same session": {request(FetchRequest{Member: "a", Partitions: added}), ""},
+		"not for another member":  {request(FetchRequest{Member: "b", Session: 1, Partitions: added}), ""},
+		"undelivered":             {request(FetchRequest{Member: "a", Serial: 3, Undelivered: 1}), "0-1#1"},
+		"the last undelivered":    {request(FetchRequest{Member: "a", Serial: 1, Undelivered: 1}), "0-1#1"},
+		"not if it was delivered": {request(FetchRequest{Member: "a", Serial: 3, Undelivered: 2}), ""},
 		"with a failover":         {func(f *fixture) { f.failOver(len(f.written)) }, "0-1#1"},
 	} {
 		f := newFixture(t, "record.lock.duration.ms=60000")
@@ -118,7 +118,7 @@ func TestFailingRecordsAreDeliveredInSmallerSets(t *testing.T) {
 	f := newFixture(t)
 	got := []string{f.fetch("a", plenty, 0, 8)}
 	for i := range 5 {
-		f.Acknowledge(f.now, &FetchRequest{Holder: Holder{Member: "a"}, Close: true})
+		f.Acknowledge(f.now, &FetchRequest{Member: "a", Close: true})
 		got = append(got, f.fetch("a", plenty, 0, 8+log.Offset(i/2)))
 	}
 	require.Equal(t, "0-7#1 0-7#2 0-7#3 0-3#4 0-0#5 1-1#5", strings.Join(got, " "))
@@ -150,7 +150,7 @@ func TestFullPartitionWaitsForAnyRecord(t *testing.T) {
 func TestHolderOfScarceLocksWaitsOnlyAsLongAsItHasHadThem(t *testing.T) {
 	f := newFixture(t, "partition.max.record.locks=100")
 	wait := func(member string) int64 {
-		return f.MaxWait(f.now, &FetchRequest{Holder: Holder{Member: member}, MaxWaitMs: 500, Partitions: []PartitionRequest{{}, {ID: jobs}}}).Milliseconds()
+		return f.MaxWait(f.now, &FetchRequest{Member: member, MaxWaitMs: 500, Partitions: []PartitionRequest{{}, {ID: jobs}}}).Milliseconds()
 	}
 	f.fetch("a", plenty, 0, 49)
 	require.EqualValues(t, 500, wait("a"))
@@ -162,7 +162,7 @@ func TestHolderOfScarceLocksWaitsOnlyAsLongAsItHasHadThem(t *testing.T) {
 func TestStrictFetchDoesNotWaitWhileAnotherPartitionHasRecords(t *testing.T) {
 	f := newFixture(t)
 	wait := func(member string, strict bool, id partition.ID) int64 {
-		return f.MaxWait(f.now, &FetchRequest{Holder: Holder{Member: member}, MaxWaitMs: 500, Strict: strict, Partitions: []PartitionRequest{{ID: id}}}).Milliseconds()
+		return f.MaxWait(f.now, &FetchRequest{Member: member, MaxWaitMs: 500, Strict: strict, Partitions: []PartitionRequest{{ID: id}}}).Milliseconds()
 	}
 	idle, one := partition.ID{Topic: jobs.Topic, Partition: 1}, Quota{Records: 1, Strict: true}
 	f.heartbeat("a", Join, 2, "jobs")

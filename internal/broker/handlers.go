@@ -41,7 +41,7 @@ func (s *Server) handleProduce(ctx context.Context, req partition.ProduceRequest
 
 func (s *Server) handleProduceIf(ctx context.Context, req partition.ProduceIfRequest, batches [][]byte) (partition.ProduceIfResponse, [][]byte) {
 	if len(batches) != 1 {
-		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: partition.Malformed}}, nil
+		return partition.ProduceIfResponse{Code: partition.Malformed}, nil
 	}
 	return s.cfg.Node.ProduceIf(ctx, req, batches[0]), nil
 }

@@ -129,7 +129,7 @@ func produceMany(ids ...partition.ID) *multiproduce.Request {
 func partResults(codes ...partition.Code) *multiproduce.Response {
 	var resp multiproduce.Response
 	for i, code := range codes {
-		resp.Results = append(resp.Results, multiproduce.Result{Part: i, ProduceResponse: partition.ProduceResponse{Code: code}})
+		resp.Results = append(resp.Results, multiproduce.Result{Part: i, Code: code})
 	}
 	return &resp
 }
@@ -178,8 +178,8 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"CreateTopic of the offsets topic", 60, &partition.CreateTopicRequest{Config: samsa.TopicConfig{Name: control.OffsetsTopic}}, nil, nil, 0},
 		{"Produce", 34, &partition.ProduceRequest{ID: rides}, on("rides", "", samsa.OpWrite), &partition.ProduceResponse{Code: denied}, 0},
 		{
-			"ProduceIf", 65, &partition.ProduceIfRequest{ProduceRequest: partition.ProduceRequest{ID: rides}}, on("rides", "", samsa.OpWrite),
-			&partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: denied}}, 0,
+			"ProduceIf", 65, &partition.ProduceIfRequest{ID: rides}, on("rides", "", samsa.OpWrite),
+			&partition.ProduceIfResponse{Code: denied}, 0,
 		},
 		{"Produce to an unknown topic", 34, &partition.ProduceRequest{ID: unknown}, nil, &partition.ProduceResponse{Code: partition.UnknownTopic}, 0},
 		{"ProduceMany", 92, produceMany(rides, unknown), on("rides", "", samsa.OpWrite), partResults(denied, partition.UnknownTopic), 0},

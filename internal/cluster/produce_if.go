@@ -70,7 +70,7 @@ func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, 
 	// A deposed leader lacks the records of its successor, which may end at the expected offset.
 	// Leader epochs only increase, so if this one is current now, it was when the broker responded.
 	if resp.Outcome == partition.AppendAhead && !r.confirmWithController(ctx, r.sameLeaderEpoch(req.ID, st)) {
-		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: partition.NotLeader}}, nil
+		return partition.ProduceIfResponse{Code: partition.NotLeader}, nil
 	}
 	return resp, nil
 }

@@ -30,7 +30,7 @@ func TestOffsetFetchOfOnePartitionIgnoresGroupsOtherOffsets(t *testing.T) {
 
 		positions := make([]samsa.Position, 300)
 		for p := range positions {
-			positions[p] = samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "wide", Partition: samsa.PartitionID(p)}, Epoch: -1}
+			positions[p] = samsa.Position{Topic: "wide", Partition: samsa.PartitionID(p), Epoch: -1}
 		}
 		require.NoError(t, f.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "wide", Partitions: len(positions)}))
 		require.NoError(t, f.Client().Group("g").Commit(t.Context(), positions...))

@@ -334,8 +334,8 @@ func replaceNilSlices(v reflect.Value) {
 			replaceNilSlices(v.Elem())
 		}
 	case reflect.Struct:
-		for i := range v.NumField() {
-			if f := v.Field(i); f.CanSet() {
+		for _, f := range v.Fields() {
+			if f.CanSet() {
 				replaceNilSlices(f)
 			}
 		}

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -83,9 +84,7 @@ func (l *Listener) closedPeerListeners() map[samsa.BrokerID]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	all := make(map[samsa.BrokerID]bool, len(p.closedListeners))
-	for id, closed := range p.closedListeners {
-		all[id] = closed
-	}
+	maps.Copy(all, p.closedListeners)
 	return all
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/group/txn"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -19,7 +18,7 @@ import (
 )
 
 func (f *wireFixture) initIdempotentProducer() testProducer {
-	return testProducer{Identity: txn.Identity{ID: f.expect(&kmsg.InitProducerIDRequest{}).(*kmsg.InitProducerIDResponse).ProducerID}}
+	return testProducer{ID: f.expect(&kmsg.InitProducerIDRequest{}).(*kmsg.InitProducerIDResponse).ProducerID}
 }
 
 func (p testProducer) batchAt(sequence int32, value string) log.Batch {

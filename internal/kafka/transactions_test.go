@@ -273,7 +273,7 @@ func TestWriteTxnMarkersOnlyAbortsAnOpenTransaction(t *testing.T) {
 		f.expect(p.marker(false), errcode.InvalidTxnState) // the partition is not a participant
 		f.expect(p.produce())
 		f.expect(p.marker(true), errcode.InvalidRequest)
-		f.expect(testProducer{Identity: txn.Identity{ID: p.ID, Epoch: p.Epoch + 1}}.marker(false), errcode.InvalidProducerEpoch)
+		f.expect(testProducer{ID: p.ID, Epoch: p.Epoch + 1}.marker(false), errcode.InvalidProducerEpoch)
 		require.Equal(t, "Ongoing", f.stateOf(p))
 
 		release := f.delayMarkers(p)

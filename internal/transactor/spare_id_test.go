@@ -14,7 +14,7 @@ import (
 
 func TestSpareIDIsUsableUntilItMayExpire(t *testing.T) {
 	used := time.Unix(1000, 0)
-	s := spareID{pooledID: pooledID{lastUsed: used}}
+	s := spareID{lastUsed: used}
 	require.False(t, s.usable(used, time.Minute), "it is not initialized")
 	s.ready = true
 	require.True(t, s.usable(used.Add(time.Minute-1), time.Minute))
@@ -46,11 +46,11 @@ func TestSpareIDAppliesResultOfInit(t *testing.T) {
 	}{
 		"success": {
 			spareInit{resp: txn.InitResponse{Producer: identity, MayDefer: true}, at: now},
-			spareID{pooledID: pooledID{init: before.init, identity: identity, mayDefer: true, lastUsed: now}, ready: true},
+			spareID{init: before.init, identity: identity, mayDefer: true, lastUsed: now, ready: true},
 		},
 		"markers overdue": {
 			spareInit{resp: txn.InitResponse{Producer: identity}, at: now},
-			spareID{pooledID: pooledID{init: before.init, identity: identity, lastUsed: now}},
+			spareID{init: before.init, identity: identity, lastUsed: now},
 		},
 		"no response": {spareInit{err: context.DeadlineExceeded}, spareID{pooledID: before}},
 		"denied":      {spareInit{resp: txn.InitResponse{Code: partition.Denied}}, spareID{}},
@@ -67,7 +67,7 @@ func TestSpareIDAppliesResultOfInit(t *testing.T) {
 
 func TestSpareIDIsUnusableAfterFailedInit(t *testing.T) {
 	now := time.Unix(1000, 0)
-	s := spareID{pooledID: pooledID{identity: txn.Identity{Epoch: 7}, lastUsed: now}, ready: true, busyTransactions: minBusyTransactions}
+	s := spareID{identity: txn.Identity{Epoch: 7}, lastUsed: now, ready: true, busyTransactions: minBusyTransactions}
 	req, result := s.beginInit(now)
 	require.Equal(t, s.identity, req.Previous)
 	require.NotNil(t, result)

@@ -20,7 +20,7 @@ func (t *Transactor) interceptCommit(ctx context.Context) error {
 	end, stored := func(bool) {}, false
 	if observer := t.cfg.Router.TestObserver(); observer != nil && !triggered {
 		var injected *testhook.Fault
-		if injected, end = observer.BeginWrite(testhook.Write{Target: testhook.Target{Transaction: true}}); injected != nil {
+		if injected, end = observer.BeginWrite(testhook.Write{Transaction: true}); injected != nil {
 			fault, triggered = *injected, true
 		}
 	}

@@ -64,7 +64,7 @@ func (l *fakeLog) EndCommit(_ bool, err error)        { l.commitErr = err }
 func (l *fakeLog) WriteBuffer() error                 { return nil }
 
 func entryOfSize(size int) journal.Entry {
-	return journal.Entry{Extent: journal.Extent{Size: size}, Data: make([]byte, size)}
+	return journal.Entry{Size: size, Data: make([]byte, size)}
 }
 
 func (l *fakeLog) commit(size int) (bool, error) {

@@ -84,14 +84,12 @@ func (r row) put(b []byte) {
 
 func parseRow(b []byte) row {
 	return row{
-		member: binary.BigEndian.Uint64(b),
-		Extent: Extent{
-			Segment: int64(binary.BigEndian.Uint64(b[8:])),
-			Pos:     int64(binary.BigEndian.Uint64(b[16:])),
-			End:     int64(binary.BigEndian.Uint64(b[24:])),
-			Size:    int(int32(binary.BigEndian.Uint32(b[32:]))),
-		},
-		crc: binary.BigEndian.Uint32(b[36:]),
+		member:  binary.BigEndian.Uint64(b),
+		Segment: int64(binary.BigEndian.Uint64(b[8:])),
+		Pos:     int64(binary.BigEndian.Uint64(b[16:])),
+		End:     int64(binary.BigEndian.Uint64(b[24:])),
+		Size:    int(int32(binary.BigEndian.Uint32(b[32:]))),
+		crc:     binary.BigEndian.Uint32(b[36:]),
 	}
 }
 

@@ -48,7 +48,7 @@ func (f FS) restore(dir string, m Membership, synced int64, apply applyFunc) (Re
 	if err != nil {
 		return Result{}, err
 	}
-	r := entryReader{contents: c, Result: Result{Torn: c.torn, Damage: c.damage}}
+	r := entryReader{contents: c, Torn: c.torn, Damage: c.damage}
 	defer r.close()
 	entries := slices.DeleteFunc(slices.Clone(c.entries[m.Number]), func(e entry) bool { return e.End <= synced })
 	for len(entries) > 0 {

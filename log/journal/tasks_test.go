@@ -192,8 +192,7 @@ func TestPowerFailsWhileRoundsOverlapCheckpointsAndBufferWrites(t *testing.T) {
 				}
 			})
 			for range 60 {
-				time.Sleep(time.Duration(rng.Intn(2000)) * time.Microsecond)
-				synctest.Wait()
+				synctest.Sleep(time.Duration(rng.Intn(2000)) * time.Microsecond)
 				flushed := []log.Offset{b.logs[0].Flushed(), b.logs[1].Flushed(), b.logs[2].Flushed()}
 				for i, got := range readLogs(t, b.afterPowerFailure(rng), len(b.logs), log.Open) {
 					require.False(t, got.corrupt)

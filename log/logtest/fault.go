@@ -134,7 +134,7 @@ func (d *Disk) Hold(op Op, name string) (release func()) {
 // stores the first half of its data. Any other call has no effect. That call and all later ones
 // return [ErrCrashed], until [Disk.Revive].
 func (d *Disk) Crash(n int) {
-	d.addFault(&activeFault{Fault: Fault{Op: Mutate, Err: ErrCrashed, Short: true}, callsUntilTrigger: n, crashesProcess: true})
+	d.addFault(&activeFault{Op: Mutate, Err: ErrCrashed, Short: true, callsUntilTrigger: n, crashesProcess: true})
 }
 
 // Fail makes every call return err until [Disk.Revive], as if the process had been killed or the

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"slices"
 
 	"github.com/samsalog/samsa/log"
 )
@@ -89,8 +90,8 @@ func (n *inode) dropUndoLayersBefore(serial int) {
 // durable contents of the modified sectors.
 func (n *inode) durableState() (size int64, old map[int64][]byte) {
 	old = map[int64][]byte{}
-	for i := len(n.undoLayers) - 1; i >= 0; i-- {
-		maps.Copy(old, n.undoLayers[i].oldSectors)
+	for _, layer := range slices.Backward(n.undoLayers) {
+		maps.Copy(old, layer.oldSectors)
 	}
 	return n.undoLayers[0].oldFileSize, old
 }

@@ -29,7 +29,7 @@ func TestParseCheckpointAcceptsOnlyTimesThatFitInMilliseconds(t *testing.T) {
 }
 
 func TestRetryingOnlyExtendsCheckpoint(t *testing.T) {
-	c := Checkpoint{Summary: Summary{Waiting: 3}}
+	c := Checkpoint{Waiting: 3}
 	before := c.Encode()
 	c.Retrying = 1
 	require.Equal(t, append(before, 2), c.Encode())

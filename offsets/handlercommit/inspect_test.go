@@ -51,7 +51,7 @@ func TestCountUnfinishedIsZeroForOtherPrograms(t *testing.T) {
 func TestCountUnfinishedFailsForMalformedMetadataOfHandler(t *testing.T) {
 	s := State{NextOffset: 900, CommittedAt: now, Unfinished: []Record{{Offset: 700, FailedAttempts: 1}}}
 	plain := s.Encode(700)
-	s.Checkpoint = &Checkpoint{Summary: Summary{Scheduled: 1}}
+	s.Checkpoint = &Checkpoint{Scheduled: 1}
 	withJobs := s.Encode(700)
 	for name, metadata := range map[string]string{
 		"shortest":                  "h1abcdefgh",

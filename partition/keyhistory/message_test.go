@@ -15,10 +15,10 @@ var (
 	id       = partition.ID{Topic: partition.UUID{1}, Partition: 2}
 	request  = Request{ID: id, Key: []byte{}, From: 3, Until: 4}
 	response = Response{Code: partition.NotAvailable, Next: 5, Until: 6, Records: []Record{
-		{Epoch: 7, Record: log.Record{Offset: 8, Timestamp: 9, Value: []byte("v"), Headers: []log.Header{{Key: "h", Value: []byte("x")}}}},
-		{Epoch: 10, Record: log.Record{Offset: 11, Timestamp: 12}},
+		{Epoch: 7, Offset: 8, Timestamp: 9, Value: []byte("v"), Headers: []log.Header{{Key: "h", Value: []byte("x")}}},
+		{Epoch: 10, Offset: 11, Timestamp: 12},
 	}}
-	condition = partition.ProduceIfRequest{ExpectedEnd: 13, ProduceRequest: partition.ProduceRequest{ID: id, PerKey: true}}
+	condition = partition.ProduceIfRequest{ExpectedEnd: 13, ID: id, PerKey: true}
 	messages  = []wiretest.Message{
 		wiretest.Of("Request", request),
 		wiretest.Of("Response", response),

@@ -142,8 +142,8 @@ func TestLeaderRespondsAsSoonAsAllPartsHaveResults(t *testing.T) {
 		resp := produceAll(t.Context(), l, node)
 		require.Equal(t, time.Second+Linger/2, time.Since(began))
 		require.Equal(t, Response{Results: []Result{
-			{Part: 0, ProduceResponse: partition.ProduceResponse{First: 100}},
-			{Part: 1, ProduceResponse: partition.ProduceResponse{First: 101}},
+			{Part: 0, First: 100},
+			{Part: 1, First: 101},
 		}}, resp)
 	})
 }
@@ -165,7 +165,7 @@ func TestSlowPartStaysPendingUntilAwaited(t *testing.T) {
 
 		time.Sleep(2 * time.Second)
 		resp = l.Await(t.Context(), AwaitRequest{Ticket: resp.Ticket, Parts: []int{0, MaxParts - 1}})
-		require.Equal(t, Response{Results: []Result{{ProduceResponse: partition.ProduceResponse{First: 100}}}}, resp)
+		require.Equal(t, Response{Results: []Result{{First: 100}}}, resp)
 		require.EqualValues(t, 3, node.appends.Load())
 	})
 }
@@ -300,8 +300,7 @@ func TestFloodOfStalledPartsStaysWithinBudget(t *testing.T) {
 			require.InEpsilon(t, limit*15/16, node.appends.Load(), 1.0/14)
 			require.EqualValues(t, requests*MaxParts, node.appends.Load()+notAttempted.Load())
 
-			time.Sleep(timeout)
-			synctest.Wait()
+			synctest.Sleep(timeout)
 			require.Zero(t, l.usedBytes.Load())
 		})
 	}

@@ -17,8 +17,8 @@ var (
 	}}
 	sampleAwait    = AwaitRequest{Ticket: Ticket{1, 2}, Parts: []int{0, MaxParts - 1}}
 	sampleResponse = Response{Ticket: Ticket{3}, Results: []Result{
-		{Part: MaxParts - 1, ProduceResponse: partition.ProduceResponse{First: 1, Epoch: 2, Leader: 3, Start: 4, AppendTime: 5}},
-		{ProduceResponse: partition.ProduceResponse{Code: partition.Denied}, Denial: "why"},
+		{Part: MaxParts - 1, First: 1, Epoch: 2, Leader: 3, Start: 4, AppendTime: 5},
+		{Code: partition.Denied, Denial: "why"},
 	}}
 	messages = []wiretest.Message{
 		wiretest.Of("Request", sampleRequest),

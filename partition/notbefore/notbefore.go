@@ -3,6 +3,7 @@ package notbefore
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -22,13 +23,13 @@ func Header(t time.Time) log.Header {
 // Parse returns the time at which a record with the given headers is due, or the zero time if it is
 // not scheduled. If there are several headers, the last one counts.
 func Parse(headers []log.Header) (time.Time, error) {
-	for i := len(headers) - 1; i >= 0; i-- {
-		if headers[i].Key != Key {
+	for _, header := range slices.Backward(headers) {
+		if header.Key != Key {
 			continue
 		}
-		due, err := time.Parse(time.RFC3339, string(headers[i].Value))
+		due, err := time.Parse(time.RFC3339, string(header.Value))
 		if err != nil {
-			return time.Time{}, fmt.Errorf("header %s is %.64q; want a time such as 2031-01-02T15:04:05Z", Key, headers[i].Value)
+			return time.Time{}, fmt.Errorf("header %s is %.64q; want a time such as 2031-01-02T15:04:05Z", Key, header.Value)
 		}
 		return due, nil
 	}

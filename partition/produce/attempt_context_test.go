@@ -46,11 +46,9 @@ func TestAttemptContextIsReusedUntilCanceled(t *testing.T) {
 				}
 				endOne()
 				endOther()
-				time.Sleep(time.Second - 1)
-				synctest.Wait()
+				synctest.Sleep(time.Second - 1)
 				require.Equal(t, p.ctx.Err() != nil, second.Err() != nil)
-				time.Sleep(1)
-				synctest.Wait()
+				synctest.Sleep(1)
 				require.Error(t, second.Err(), "the second use has its own timeout")
 				w.releaseContext()
 				require.Nil(t, w.cached)

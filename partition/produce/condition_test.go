@@ -12,7 +12,7 @@ import (
 
 func TestConditionClassifiesAttempts(t *testing.T) {
 	type response = partition.ProduceIfResponse
-	code := func(c partition.Code) response { return response{ProduceResponse: partition.ProduceResponse{Code: c}} }
+	code := func(c partition.Code) response { return response{Code: c} }
 	lost, ahead := response{Outcome: partition.AppendLost, End: 12}, response{Outcome: partition.AppendAhead, End: 8}
 	deleted := response{Outcome: partition.AppendUnverifiable, End: 12}
 	for name, c := range map[string]struct {

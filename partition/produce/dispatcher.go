@@ -224,7 +224,7 @@ func (d *dispatcher) tryStartAttempt(now time.Time, q *partitionQueue, b *batch)
 	if !b.suitsDispatcher() || timeout < minDispatchedTimeout || q.abandonReason(now, b) != nil || q.mayBeIntercepted() {
 		return nil
 	}
-	a := &dispatchedAttempt{sendAttempt: sendAttempt{timeout: timeout}, queue: q, batch: b, began: now}
+	a := &dispatchedAttempt{timeout: timeout, queue: q, batch: b, began: now}
 	data := b.encode(q.beginAttempt(b), log.NoCompression)
 	a.wait = d.cluster.StartAttempt(q.newRequest(b, timeout), data, func() { d.notifyFinished(a) })
 	if a.wait == nil {

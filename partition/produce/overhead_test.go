@@ -77,8 +77,7 @@ func TestFullBufferOfSmallRecordsStaysNearBufferBytes(t *testing.T) {
 						tc.send(ctx, p)
 					}
 				}()
-				time.Sleep(5 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(5 * time.Second)
 				grown := liveHeap() - before
 				cancel()
 				require.NoError(t, p.Close(t.Context()))

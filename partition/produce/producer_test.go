@@ -49,8 +49,7 @@ func TestLingerWaitsForMoreRecords(t *testing.T) {
 		p.Send(t.Context(), newRecord("b"), l.callbackFor("b"))
 		synctest.Wait()
 		require.Empty(t, f.writtenBatches())
-		time.Sleep(time.Second / 2)
-		synctest.Wait()
+		synctest.Sleep(time.Second / 2)
 		require.Equal(t, [][]string{{"a", "b"}}, f.writtenBatches())
 
 		p.Send(t.Context(), newRecord("c"), l.callbackFor("c"))
@@ -341,8 +340,7 @@ func TestSendAbandonsRecordWhenItsContextEnds(t *testing.T) {
 				p.Send(ctx, newRecord(v), l.callbackFor(v))
 				synctest.Wait()
 			}
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			require.Equal(t, []string{"a", "b"}, l.values())
 			require.ErrorIs(t, l.results()[0].err, ErrOutcomeUnknown)
 			require.ErrorIs(t, l.results()[0].err, context.DeadlineExceeded)

@@ -48,13 +48,13 @@ func (injectedError) Unwrap() error { return testhook.ErrInjected }
 
 // intercept is [testhook.Registry.Intercept] for a batch.
 func (q *partitionQueue) intercept(data log.Batch, write func() (stored bool)) (testhook.Fault, bool) {
-	hooks, w := &q.producer.testHooks, testhook.Write{Target: testhook.Target{Topic: q.topic.name}}
+	hooks, w := &q.producer.testHooks, testhook.Write{Topic: q.topic.name}
 	if hooks.observer == nil || data.Transactional() {
 		return hooks.registry.Intercept(nil, w, write)
 	}
 	for rec, err := range data.Records() {
 		if err == nil {
-			w.Records = append(w.Records, testhook.Record{Partition: testhook.Partition{Topic: q.topic.name, Number: int(q.id.Partition)}, Key: rec.Key, Value: rec.Value})
+			w.Records = append(w.Records, testhook.Record{Topic: q.topic.name, Number: int(q.id.Partition), Key: rec.Key, Value: rec.Value})
 		}
 	}
 	return hooks.registry.Intercept(hooks.observer, w, write)

@@ -156,7 +156,7 @@ func ParseName(name string) (owner string, role Role) {
 	return "", Application
 }
 
-// WaitTopicGroup is [ParseName] for wait topics only. Released versions of package remote use it.
+// WaitTopicGroup is [ParseName] for wait topics only.
 func WaitTopicGroup(name string) (group string, ok bool) {
 	group, role := ParseName(name)
 	return group, role == Wait

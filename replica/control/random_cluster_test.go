@@ -232,10 +232,7 @@ func (w *randomCluster) crashController() {
 
 // commitAndCheck applies an entry and checks the new partition states against the simulated logs.
 func (w *randomCluster) commitAndCheck(records []partition.Record) {
-	before := map[partition.ID]*partition.State{}
-	for id, s := range w.table.All() {
-		before[id] = s
-	}
+	before := maps.Collect(w.table.All())
 	epochs := map[partition.BrokerID]partition.BrokerEpoch{}
 	for _, b := range w.table.Brokers() {
 		epochs[b.ID] = b.Epoch

@@ -277,7 +277,7 @@ func (d *Dir) scanAndOpenReplicas() (removed []string, err error) {
 		if listed && log.Unreadable(err) {
 			d.emitEvent(Event{Kind: Unlabelled, ID: owner, Path: dir, Err: err})
 			d.partitionsByDirName[name], dirOf[owner] = owner, dir
-			d.putUnusedReplica(Found{Label: Label{ID: owner}, Damage: err, Suspect: true, Path: dir})
+			d.putUnusedReplica(Found{ID: owner, Damage: err, Suspect: true, Path: dir})
 			continue
 		}
 		if err != nil {
@@ -341,7 +341,7 @@ func (d *Dir) markMissingReplicasDamaged(removed []string) error {
 		if _, ok := d.unusedReplicas[id]; ok {
 			continue
 		}
-		f := Found{Label: Label{ID: id}, Suspect: true, Missing: true, Path: filepath.Join(d.cfg.Path, name)}
+		f := Found{ID: id, Suspect: true, Missing: true, Path: filepath.Join(d.cfg.Path, name)}
 		if _, wasRemoved := slices.BinarySearch(removed, f.Path); wasRemoved {
 			continue
 		}

@@ -73,7 +73,7 @@ func (s *StoppedBrokerDir) Inventory() (Inventory, error) {
 	for name, id := range s.persistedReplicaList {
 		if !s.hasIntactLabelFile[id] && !s.IsBeingRemoved(name) {
 			damage := errors.New("its directory or its file \"partition\" is missing or unreadable")
-			inv.Replicas[id] = StoredReplica{Label: Label{ID: id}, Path: filepath.Join(s.path, name), Unreadable: true, Damage: damage}
+			inv.Replicas[id] = StoredReplica{ID: id, Path: filepath.Join(s.path, name), Unreadable: true, Damage: damage}
 		}
 	}
 	return inv, nil

@@ -60,7 +60,7 @@ func (d *Dir) Remove(unwanted []Unwanted) []error {
 			d.emitEvent(Event{Kind: CloseFailed, ID: u.ID, Path: u.Path, Err: err})
 		}
 		if err := errs[i]; err != nil {
-			d.putUnusedReplica(Found{Label: Label{ID: u.ID}, Path: u.Path, Suspect: true, Damage: errRemovalInProgress})
+			d.putUnusedReplica(Found{ID: u.ID, Path: u.Path, Suspect: true, Damage: errRemovalInProgress})
 			errs[i] = fmt.Errorf("remove the copy in %s: %w", u.Path, err)
 			continue
 		}

@@ -367,8 +367,7 @@ func TestDeletedRecordsStayDeletedUnderFaults(t *testing.T) {
 				x.requireRecordsStayDeleted()
 			}
 			x.endFaultsAndWaitForSync()
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			x.requireRecordsStayDeleted()
 			x.mu.Lock() // fetches are still running
 			defer x.mu.Unlock()

@@ -86,8 +86,7 @@ func TestIncrementalFetchOmitsIdlePartitions(t *testing.T) {
 			fetches, named = fetches+1, named+len(req.Partitions)
 			return false
 		})
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.LessOrEqual(t, fetches, 6*21, "one per pair of brokers and FetchWait")
 		require.NotZero(t, fetches)
 		require.Zero(t, named)
@@ -97,8 +96,7 @@ func TestIncrementalFetchOmitsIdlePartitions(t *testing.T) {
 		begun := time.Now()
 		require.Equal(t, partition.OK, c.leaderNode(ids[7]).Produce(t.Context(), acksAllRequest(ids[7]), newBatch(1, 10)).Code)
 		require.Zero(t, time.Since(begun), "it does not wait for any fetch to end")
-		time.Sleep(100 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(100 * time.Millisecond)
 		require.LessOrEqual(t, named, 8, "per follower: an ack, two fetches, and a third if the first crossed the ack")
 		c.waitAllPartitionsInFetchSessions(30)
 		for _, m := range c.brokers {
@@ -244,9 +242,8 @@ func TestLateOlderFetchDoesNotReplaceNewerDelayedFetch(t *testing.T) {
 		_, id, n, follower := newManualFollowerCluster(t)
 		r := n.replica(id)
 		at := func(seq int64) *local.Delayed {
-			return &local.Delayed{Waker: new(requestWaker), Role: r.Role(), Delayed: replica.Delayed{
-				Follower: follower, Number: replica.FetchNumber{Broker: 1, Sequence: seq}, High: 9, End: 9,
-			}}
+			return &local.Delayed{Waker: new(requestWaker), Role: r.Role(),
+				Follower: follower, Number: replica.FetchNumber{Broker: 1, Sequence: seq}, High: 9, End: 9}
 		}
 		older, newer := at(1), at(2)
 		r.AddDelayedFetch(newer)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/internal/local"
 	"github.com/samsalog/samsa/replica/internal/rewrite"
 )
@@ -95,7 +94,7 @@ func (l *LeaderLog) wait(ctx context.Context, end log.Offset, uncommitted bool) 
 		if high >= end && (uncommitted || l.replica.StableOffset() >= end) {
 			return nil
 		}
-		p := &local.Delayed{Waker: b, Role: s, Delayed: replica.Delayed{High: max(end-1, high), Uncommitted: true}}
+		p := &local.Delayed{Waker: b, Role: s, High: max(end-1, high), Uncommitted: true}
 		l.replica.AddDelayedFetch(p)
 		select {
 		case <-b.wake:

@@ -17,7 +17,7 @@ import (
 // With req.PerKey, the condition is that of package keyhistory.
 func (n *Node) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) partition.ProduceIfResponse {
 	if code := conditional.Validate(req, batch); code != partition.OK {
-		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: code}}
+		return partition.ProduceIfResponse{Code: code}
 	}
 	if req.PerKey {
 		return n.produceIfKeyUnchanged(ctx, req, batch)

@@ -133,10 +133,11 @@ func (n *Node) sessionPartitionResponse(id partition.ID, part *local.Part) parti
 	} else {
 		epoch, leader = n.leaderOf(id)
 	}
-	return partition.SessionAnswer{ID: id, ReadAnswer: partition.ReadAnswer{
+	return partition.SessionAnswer{
+		ID:   id,
 		Code: part.Answer.Code, HighWatermark: part.Answer.HighWatermark, Start: part.Answer.Start, Epoch: epoch, Leader: leader,
 		Undecided: part.Undecided,
-	}}
+	}
 }
 
 // beginRequest waits until the previous request has been served, and checks the session epoch. It

@@ -64,8 +64,7 @@ func (f *scrubFixture) startAndScrub(d time.Duration) []string {
 			read = append(read, name)
 		}
 	})
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	f.disk.Before(nil)
 	return slices.Compact(read)
 }

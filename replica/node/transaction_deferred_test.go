@@ -139,8 +139,7 @@ func TestLeaderAsksOftenAboutATransactionUntilItHasJoined(t *testing.T) {
 		c := &x.coordinator
 		askedWithin := func(d time.Duration, response txn.ResolveResponse) (asked []txn.ResolveRequest) {
 			c.set(func() { c.resolve, c.resolves = response, nil })
-			time.Sleep(d)
-			synctest.Wait()
+			synctest.Sleep(d)
 			c.set(func() { asked = c.resolves })
 			return asked
 		}

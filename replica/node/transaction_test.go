@@ -470,7 +470,7 @@ func TestConditionalAppendWaitsForOpenTransactions(t *testing.T) {
 		require.Equal(t, partition.NotAvailable, sendIf(1).Code)
 		x.mark(log.Marker{ProducerID: 7, Serial: 1, Commit: true})
 		require.Equal(t, partition.ProduceIfResponse{Outcome: partition.AppendLost, End: 2}, sendIf(1))
-		require.Equal(t, partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{First: 2, Leader: 1}}, sendIf(2))
+		require.Equal(t, partition.ProduceIfResponse{First: 2, Leader: 1}, sendIf(2))
 	})
 }
 

@@ -16,12 +16,10 @@ import (
 // stateVersion; do not edit want.
 func TestStateFileEncodingMatchesGoldenBytes(t *testing.T) {
 	k := durableState{
-		initialCluster: initialCluster{
-			Cluster: partition.UUID{0: 0xAA, 15: 1},
-			Members: []Member{
-				{ID: 1, Directory: partition.UUID{0: 0xBB, 15: 2}, Addr: "a:1"},
-				{ID: 2, Directory: partition.UUID{0: 0xCC, 15: 3}, Addr: ""},
-			},
+		Cluster: partition.UUID{0: 0xAA, 15: 1},
+		Members: []Member{
+			{ID: 1, Directory: partition.UUID{0: 0xBB, 15: 2}, Addr: "a:1"},
+			{ID: 2, Directory: partition.UUID{0: 0xCC, 15: 3}, Addr: ""},
 		},
 		Self: 2, Directory: partition.UUID{0: 0xCC, 15: 3},
 		Term: 7, Vote: 0xFEDCBA9876543210, Commit: 258,
@@ -69,8 +67,8 @@ func TestRaftIDDerivationMatchesGoldenValues(t *testing.T) {
 func TestDecodeStateRejectsInvalidState(t *testing.T) {
 	good := func() durableState {
 		return durableState{
-			initialCluster: initialCluster{Cluster: partition.UUID{1}, Members: []Member{{ID: 1, Directory: partition.UUID{1}}, {ID: 2, Directory: partition.UUID{2}}}},
-			Self:           1, Directory: partition.UUID{1},
+			Cluster: partition.UUID{1}, Members: []Member{{ID: 1, Directory: partition.UUID{1}}, {ID: 2, Directory: partition.UUID{2}}},
+			Self: 1, Directory: partition.UUID{1},
 		}
 	}
 	tests := []struct {

@@ -95,8 +95,8 @@ func TestTransferChoosesTheMostUpToDateActiveVoter(t *testing.T) {
 func TestUnadmittedVotersAreBoundedAndExpire(t *testing.T) {
 	leader, _ := startConvergedVoters(t, 1)
 	e := leader.engine
-	foreign := helloMessage{ID: 2, Directory: testDirectoryID(2)}
-	foreign.Cluster = partition.UUID{9}
+	foreign := helloMessage{ID: 2, Directory: testDirectoryID(2),
+		Cluster: partition.UUID{9}}
 	e.trackVoterAwaitingAdmission(foreign)
 	require.Empty(t, e.status.Strangers, "the broker belongs to another cluster")
 

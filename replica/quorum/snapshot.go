@@ -13,7 +13,6 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 )
 
 // Snapshot file format, version 1
@@ -307,6 +306,6 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 
 func (s snapshot) metadata() *pb.Snapshot {
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{
-		ConfState: s.membership.confState(), Index: proto.Uint64(s.index), Term: proto.Uint64(s.term),
+		ConfState: s.membership.confState(), Index: new(s.index), Term: new(s.term),
 	}}
 }

@@ -201,7 +201,7 @@ func TestOpenRejectsDamagedStateOrLog(t *testing.T) {
 		}, ErrCorrupt},
 		{"committed more than the log has", keep(durableState{initialCluster: base.initialCluster, Self: 1, Directory: base.Directory, Term: 2, Commit: 11}), ErrCorrupt},
 		{"entries of a later term", keep(durableState{initialCluster: base.initialCluster, Self: 1, Directory: base.Directory, Term: 1, Commit: 5}), ErrCorrupt},
-		{"state of a voter that is not listed", keep(durableState{initialCluster: initialCluster{Cluster: base.Cluster, Members: base.Members[1:]}, Self: 1, Directory: base.Directory, Term: 2}), ErrCorrupt},
+		{"state of a voter that is not listed", keep(durableState{Cluster: base.Cluster, Members: base.Members[1:], Self: 1, Directory: base.Directory, Term: 2}), ErrCorrupt},
 		{"state of another directory", keep(durableState{initialCluster: base.initialCluster, Self: 1, Directory: testDirectoryID(9), Term: 2}), ErrIdentity},
 		{"state of another broker", keep(durableState{initialCluster: base.initialCluster, Self: 2, Directory: testDirectoryID(2), Term: 2}), ErrIdentity},
 		{"state of a newer release", func(t *testing.T, fs log.FS) {

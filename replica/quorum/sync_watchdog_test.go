@@ -26,8 +26,7 @@ func TestLeaderStepsDownWhenSyncHangs(t *testing.T) {
 		for _, ops := range []logtest.Op{syncOps, logtest.Write, syncOps} {
 			release := disk.Hold(ops, "")
 			go func() { _, _ = m.nodes[1].quorum.Propose(t.Context(), log.NoEpoch, []byte("hangs")) }()
-			time.Sleep(hungSyncThreshold)
-			synctest.Wait()
+			synctest.Sleep(hungSyncThreshold)
 			s := m.nodes[1].quorum.Status()
 			require.False(t, s.Leading)
 			require.Equal(t, partition.NoBroker, s.Leader)

@@ -80,7 +80,7 @@ func (c *partitionCopy) copyUnstable(ctx context.Context) error {
 		return errUnstableChanged
 	case u == nil:
 		u = &unstableRange{
-			Range: archive.Range{First: p.End, Next: p.End}, epoch: c.log.epoch,
+			First: p.End, Next: p.End, epoch: c.log.epoch,
 			open: make(map[int64]log.Offset), aborted: make(map[int64][]archive.Range),
 		}
 	}

@@ -86,7 +86,7 @@ func syncMetadata(ctx context.Context, r *cluster.Router) error {
 // describeCluster returns a point without records for the client's view of the cluster.
 func describeCluster(r *cluster.Router, now time.Time, selection []string, commits []archive.Commit) *archive.Point {
 	image := r.Image()
-	p := &archive.Point{Header: archive.Header{Cluster: image.Cluster, Brokers: countBrokers(image), Time: now}, Commits: commits}
+	p := &archive.Point{Cluster: image.Cluster, Brokers: countBrokers(image), Time: now, Commits: commits}
 	for _, t := range image.Topics {
 		if topics.IsInternal(t.Config.Name) || image.Restored[t.ID] != "" {
 			continue

@@ -72,7 +72,7 @@ func TestDamageNamesObjectAndNewestUsablePoint(t *testing.T) {
 				if c.usable == 0 {
 					require.ErrorContains(f, recoverErr, "no point is usable")
 					lost := g.restore(backup.RestoreConfig{Partial: true, Adopt: true}).Lost
-					require.Equal(f, []backup.LostRange{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, From: 0, To: 1}}, lost)
+					require.Equal(f, []backup.LostRange{{Topic: "orders", From: 0, To: 1}}, lost)
 					require.Equal(f, []string{"1:v1", "2:v2", "3:v3"}, g.contents("orders", 0))
 				} else {
 					g.restore(backup.RestoreConfig{Point: c.usable, Adopt: true})
@@ -141,7 +141,7 @@ func TestVerifyReportsMissingEndOfChainButNotPruning(t *testing.T) {
 
 func TestPartialRestoreSkipsDamagedPoints(t *testing.T) {
 	lost := func(offset samsa.Offset) []backup.LostRange {
-		return []backup.LostRange{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, From: offset, To: offset + 1}}
+		return []backup.LostRange{{Topic: "orders", From: offset, To: offset + 1}}
 	}
 	for name, c := range map[string]struct {
 		damaged []int

@@ -55,7 +55,7 @@ func TestRecoverAddsRecordsOfPartialPointsAndRepeatsTheirWork(t *testing.T) {
 			require.Len(f, c.handleFor(20*time.Second, "orders", func(v string) error { return results[v] }), 3)
 		})
 		drill := f.newCluster(1).restore(backup.RestoreConfig{Topics: []string{"orders"}})
-		require.Equal(f, []backup.LostRange{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, From: 1, To: 5}}, drill.Lost)
+		require.Equal(f, []backup.LostRange{{Topic: "orders", From: 1, To: 5}}, drill.Lost)
 
 		require.Empty(f, f.recover().Lost)
 		require.Equal(f, 1, f.logs.count("records of partial points restored"))
@@ -130,7 +130,7 @@ func TestRecoverRefusesToOmitRecordsOfALongOutage(t *testing.T) {
 func TestRecoverReportsOmittedTransactionsOfAShortOutage(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.archiveOutage(time.Second, func(c *fixture) { c.begin("new", "orders")(true) })
-		require.Equal(f, []backup.LostRange{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, From: 1, To: 4}}, f.recover().Lost)
+		require.Equal(f, []backup.LostRange{{Topic: "orders", From: 1, To: 4}}, f.recover().Lost)
 		require.Equal(f, []string{"0:old"}, f.contents("orders", 0))
 		require.Equal(f, 1, f.logs.count("records of partial points not restored"))
 	})
@@ -141,7 +141,7 @@ func TestContinuedRecoverReportsOmittedRecords(t *testing.T) {
 		run(t, func(f *fixture) {
 			f.archiveOutage(time.Second, func(c *fixture) { c.begin("new", "orders")(true) })
 			f.interruptRecoverAtAdoption(failure)
-			require.Equal(f, []backup.LostRange{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, From: 1, To: 4}}, f.recover().Lost)
+			require.Equal(f, []backup.LostRange{{Topic: "orders", From: 1, To: 4}}, f.recover().Lost)
 		})
 	}
 }

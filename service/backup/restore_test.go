@@ -22,7 +22,7 @@ import (
 const gap = backup.DefaultGap
 
 func position(topic string, p samsa.PartitionID, offset samsa.Offset, metadata string) samsa.Position {
-	return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: p}, Offset: offset, Metadata: metadata}
+	return samsa.Position{Topic: topic, Partition: p, Offset: offset, Metadata: metadata}
 }
 
 // positions returns a group's commits as "topic/partition@offset metadata".

@@ -192,7 +192,7 @@ func TestLongCopySavesProgressInPartialPoints(t *testing.T) {
 		_, err = backup.Recover(f.ctx, g.client, f.store)
 		require.ErrorIs(f, err, backup.ErrIncomplete)
 		lost := g.restore(backup.RestoreConfig{Partial: true}).Lost
-		require.Equal(f, []backup.LostRange{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, From: samsa.Offset(saved.Records), To: 24}}, lost)
+		require.Equal(f, []backup.LostRange{{Topic: "orders", From: samsa.Offset(saved.Records), To: 24}}, lost)
 		require.Equal(f, 24+gap, g.end("orders", 0).Offset)
 
 		var copied int64

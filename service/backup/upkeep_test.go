@@ -81,7 +81,7 @@ func (f *upkeepFixture) add(specs ...pointSpec) {
 		if !spec.recent {
 			p.Time = p.Time.Add(-upkeepKeep)
 		}
-		p.Topic("orders").Partitions[0] = archive.Partition{Bounds: archive.Bounds{End: 100, Highest: 100}, Extents: f.upload(spec.names)}
+		p.Topic("orders").Partitions[0] = archive.Partition{End: 100, Highest: 100, Extents: f.upload(spec.names)}
 		f.save(p, !spec.incremental)
 	}
 }
@@ -382,7 +382,7 @@ func TestUpkeepSelectsAllObjectsOfOutdatedPartitions(t *testing.T) {
 		for name, list := range objects {
 			extents := f.upload(list)
 			extents[0].Size = 1 << 20
-			p.Topic(name).Partitions[0] = archive.Partition{Bounds: archive.Bounds{End: 100, Highest: 100}, Extents: extents}
+			p.Topic(name).Partitions[0] = archive.Partition{End: 100, Highest: 100, Extents: extents}
 		}
 		f.save(p, true)
 		require.Equal(f, objectList{11, 12, 16}, listObjects(f.upkeep(0).Wasteful))

@@ -37,7 +37,7 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 
 	var states []*partitionState
 	for _, topic := range []string{"cars", "orders"} {
-		s := r.assignment.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1})
+		s := r.assignment.addPartition(samsa.Position{Topic: topic, Offset: -1})
 		s.window.Take(s.dispatch.wakeupAt, 0, 0, &window.Item{})
 		states = append(states, s)
 	}
@@ -64,7 +64,7 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 func (f *openerFixture) addUnassigned(topic string, p samsa.PartitionID) *partitionState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := f.assignment.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: p}})
+	s := f.assignment.addPartition(samsa.Position{Topic: topic, Partition: p})
 	s.commits.forceCommit()
 	return s
 }

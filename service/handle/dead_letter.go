@@ -61,12 +61,12 @@ func (l *Letter) stored() *deadletter.Letter {
 // parseID sets the topic, partition, offset and Returns from an ID, and reports whether the ID is
 // well formed. l.Variant must already be set.
 func (l *Letter) parseID(key string) bool {
-	slash := strings.LastIndexByte(key, '/')
-	if slash < 0 {
+	topic, rest, ok := strings.CutLast(key, "/")
+	if !ok {
 		return false
 	}
-	l.Record.Topic = key[:slash]
-	position, returns, returned := strings.Cut(key[slash+1:], "#")
+	l.Record.Topic = topic
+	position, returns, returned := strings.Cut(rest, "#")
 	partition, offset, _ := strings.Cut(position, "@")
 	n, err1 := strconv.ParseInt(partition, 10, 32)
 	at, err2 := strconv.ParseInt(offset, 10, 64)

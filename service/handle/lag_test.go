@@ -43,7 +43,7 @@ func TestLagCountsOnlyUnfinishedRecords(t *testing.T) {
 // lagAfterCommit commits an offset for the group "mail" and returns the resulting lag.
 func (f *fixture) lagAfterCommit(topic string, offset samsa.Offset) handle.Lag {
 	g := f.client.Group("mail")
-	require.NoError(f, g.Commit(f.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: offset}))
+	require.NoError(f, g.Commit(f.Context(), samsa.Position{Topic: topic, Offset: offset}))
 	info, err := g.Info(f.Context())
 	require.NoError(f, err)
 	lags, err := handle.LagOf(f.Context(), f.client, info)
@@ -95,7 +95,7 @@ func TestLagAgeExceedsARetentionThatWaitsForTheGroup(t *testing.T) {
 			withFixture(t, func(f *fixture) {
 				f.createTopics(samsa.TopicConfig{Name: "mails", Partitions: 1, Retention: c.retention}, samsa.TopicConfig{Name: topics.RequeueTopic("mail")})
 				f.produce(samsa.Record{Topic: "mails", Time: time.Now().Add(-30 * day)})
-				c.group.Partitions = []samsa.GroupPartition{{TopicPartition: samsa.TopicPartition{Topic: "mails"}, End: 1, Lag: 1}}
+				c.group.Partitions = []samsa.GroupPartition{{Topic: "mails", End: 1, Lag: 1}}
 				lags, err := handle.LagOf(f.Context(), f.client, c.group)
 				require.NoError(f, err)
 				require.Equal(f, c.want, lags[0].Age.Round(time.Minute))

@@ -19,7 +19,7 @@ func (f *openerFixture) expireOrdersBefore(offset samsa.Offset) {
 
 // inheritUnfinished returns a partition whose previous owner has left some records unfinished.
 func (f *openerFixture) inheritUnfinished(topic string, offsets ...samsa.Offset) *partitionState {
-	w := window.New(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}}, f.cfg.Attempts)
+	w := window.New(samsa.Position{Topic: topic}, f.cfg.Attempts)
 	for _, offset := range offsets {
 		w.Take(time.Now(), offset, 0, new(window.Item))
 	}

@@ -38,9 +38,11 @@ func TestBuffersShrinkWithTheRunnersShare(t *testing.T) {
 
 func TestOutboxStaysWithinTheDiskLimit(t *testing.T) {
 	for reported, limit := range map[int]int{0: 128 << 10, 3 << 20: 3 << 20, 1 << 30: 8 << 20} {
-		output := outbox{share: shareOf(8<<30, 1)}
-		output.diskLimitBytes = reported
-		output.bytes = limit - 1
+		output := outbox{
+			share:          shareOf(8<<30, 1),
+			diskLimitBytes: reported,
+			bytes:          limit - 1,
+		}
 		require.False(t, output.isBacklogged())
 		output.bytes++
 		require.True(t, output.isBacklogged())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/partition/topics"
@@ -89,7 +90,8 @@ func (m *Mux) Handle(ctx context.Context, rec samsa.Record) error {
 		}
 		return r.Func(ctx, rec)
 	}
-	subject := fmt.Sprintf("topic %q", rec.Topic)
+	var subject strings.Builder
+	fmt.Fprintf(&subject, "topic %q", rec.Topic)
 	var described []string
 	for _, r := range m.routes {
 		if r.Header == "" || slices.Contains(described, r.Header) {
@@ -97,12 +99,12 @@ func (m *Mux) Handle(ctx context.Context, rec samsa.Record) error {
 		}
 		described = append(described, r.Header)
 		if value, ok := lastHeaderValue(&rec, r.Header); ok {
-			subject += fmt.Sprintf(" with %s=%.64q", r.Header, value)
+			fmt.Fprintf(&subject, " with %s=%.64q", r.Header, value)
 		} else {
-			subject += " without " + r.Header
+			subject.WriteString(" without " + r.Header)
 		}
 	}
-	return fmt.Errorf("handle: %w for %s; add one to the mux", ErrNoRoute, subject)
+	return fmt.Errorf("handle: %w for %s; add one to the mux", ErrNoRoute, subject.String())
 }
 
 // Topics returns the sorted names and patterns of the routes, for [Config.Topics].

@@ -25,8 +25,8 @@ type pauseReporter struct {
 
 func newPauseReporter(ctx context.Context, client *samsa.Client, cfg Config, state *stateBinder) *pauseReporter {
 	p := &pauseReporter{
-		Reporter: pause.Reporter{Client: client, Logger: cfg.Logger, Group: cfg.Group, Stateless: state == nil},
-		grants:   denial.Handler{Group: cfg.Group, Topics: cfg.Topics}, supervisor: pause.SupervisorOf(ctx),
+		Client: client, Logger: cfg.Logger, Group: cfg.Group, Stateless: state == nil,
+		grants: denial.Handler{Group: cfg.Group, Topics: cfg.Topics}, supervisor: pause.SupervisorOf(ctx),
 		isRevocation: unexported.Router(client).WatchRevocation(),
 	}
 	if state != nil {

@@ -21,7 +21,7 @@ func withRenamer(t *testing.T, test func(*testing.T, *renamer)) {
 		client := samsatest.Setup(t, "orders").Client()
 		require.NoError(t, client.Group("mail").Reset(t.Context(), samsa.StartEarliest, "orders"))
 		test(t, &renamer{
-			Handlers:    rename.Handlers{Client: client, Group: "post", Topics: []string{"orders"}},
+			Client: client, Group: "post", Topics: []string{"orders"},
 			cfg:         Config{FormerGroup: "mail", Logger: slog.New(slog.DiscardHandler)},
 			lastRunning: time.Now(),
 		})

@@ -125,7 +125,7 @@ func TestOffsetResetNeitherSkipsNorRepeatsRequeuedDeadLetters(t *testing.T) {
 		},
 		"delete": func(ctx context.Context, g *samsa.Group) error { return g.Delete(ctx) },
 		"commit": func(ctx context.Context, g *samsa.Group) error {
-			return g.Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "mail.again"}, Offset: 2})
+			return g.Commit(ctx, samsa.Position{Topic: "mail.again", Offset: 2})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,8 +16,7 @@ func TestStateReportsALoadThatWaitsForATransaction(t *testing.T) {
 		f.holdTransactionOpen(80 * time.Second)
 		f.startTotals()
 		f.produce(keyed("a", "2"))
-		time.Sleep(55 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(55 * time.Second)
 		f.requireLogged(1, "load partition 0: it is large, unavailable, on a full disk, or has an open transaction")
 
 		time.Sleep(time.Minute)

@@ -18,7 +18,7 @@ func (h handlers) observedBy(observer testhook.Observer, cfg *Config, commit fun
 	observe := func(recs []samsa.Record, fn func() error) (err error) {
 		call := testhook.Call{Group: cfg.Group, Handler: true, Static: cfg.Consumer.InstanceID != "", CommitInterval: cfg.Consumer.CommitInterval, Commit: commit}
 		for _, rec := range recs {
-			described := testhook.Record{Partition: testhook.Partition{Topic: rec.Topic, Number: int(rec.Partition)}, Offset: int64(rec.Offset), Key: rec.Key, Value: rec.Value}
+			described := testhook.Record{Topic: rec.Topic, Number: int(rec.Partition), Offset: int64(rec.Offset), Key: rec.Key, Value: rec.Value}
 			if source, isCopy := process.AtSource(rec); isCopy {
 				described.Source = source.Topic
 			}

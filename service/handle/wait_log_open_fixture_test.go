@@ -117,7 +117,7 @@ func (f *openerFixture) store(entries ...samsa.Record) {
 // job returns a job of the previous owner that waits for an hour.
 func (f *openerFixture) job(source samsa.Offset) *backlog.Payload {
 	return &backlog.Payload{
-		ID: backlog.ID{Owner: 1, Source: source}, TopicID: f.sourceID, State: backlog.State{RetryAt: time.Now().Add(time.Hour).UnixMilli()},
+		Owner: 1, Source: source, TopicID: f.sourceID, RetryAt: time.Now().Add(time.Hour).UnixMilli(),
 	}
 }
 
@@ -154,8 +154,7 @@ func (f *openerFixture) takeOver(commit samsa.Position) *partitionState {
 	f.mu.Lock()
 	f.beginRestore(s)
 	f.mu.Unlock()
-	time.Sleep(waitLogRetryDelay / 2)
-	synctest.Wait()
+	synctest.Sleep(waitLogRetryDelay / 2)
 	return s
 }
 

@@ -311,7 +311,7 @@ func TestWaitLogOrphansAreDeletedAfterOneCommitAndReported(t *testing.T) {
 	withOpener(t, func(f *openerFixture) {
 		var orphans []samsa.Record
 		for source := range samsa.Offset(4100) { // their tombstones take two writes
-			orphans = append(orphans, (&backlog.Payload{ID: backlog.ID{Owner: 1, Source: source}}).Entry())
+			orphans = append(orphans, (&backlog.Payload{Owner: 1, Source: source}).Entry())
 		}
 		f.store(orphans...)
 		s := f.assign(ordersPosition(3))
@@ -355,7 +355,7 @@ func TestWaitLogWarningIsRepeatedDailyPerTopic(t *testing.T) {
 		m := &member{cfg: Config{Logger: slog.New(slog.NewTextHandler(f, nil))}, handlerCtx: t.Context()}
 		opener := &waitLogOpener{member: m, mu: newMonitor()}
 		warn := func(topic string, p samsa.PartitionID, msg string) {
-			pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: p}}
+			pos := samsa.Position{Topic: topic, Partition: p}
 			opener.warnAboutWaitLog(newPartitionState(m, pos, false), msg, nil)
 		}
 		warn("orders", 0, "denied")

@@ -168,7 +168,7 @@ func (b *waitLogStandby) updateLogs() {
 		for p := range partition.PartitionID(len(t.Partitions)) {
 			if id := (partition.ID{Topic: t.ID, Partition: p}); b.logs[id] == nil && !owned[p] {
 				tail := &logread.Tail{Router: router, Topic: t.Config.Name, ID: id}
-				b.logs[id] = &standbyLog{followedLog: followedLog{tail: tail}, readAt: time.Now()}
+				b.logs[id] = &standbyLog{tail: tail, readAt: time.Now()}
 			}
 		}
 	}

@@ -67,7 +67,7 @@ const (
 // that does not report it.
 func Check(ctx context.Context, cfg Config) Report {
 	s := snapshot{
-		Report:     Report{Time: time.Now()},
+		Time:       time.Now(),
 		stallAfter: cmp.Or(max(cfg.StallAfter, 0), defaultStallAfter), blockedAfter: cmp.Or(max(cfg.BlockedAfter, 0), defaultBlockedAfter),
 	}
 	if cfg.Client == nil {

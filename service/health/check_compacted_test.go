@@ -20,7 +20,7 @@ func TestLagOmitsRemovedOffsetsAfterCompactionIsTurnedOff(t *testing.T) {
 			topic.Config.Compact = false
 			return topic, nil
 		}))
-		afterLastRecord := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: compacttest.Topic}, Offset: 9}
+		afterLastRecord := samsa.Position{Topic: compacttest.Topic, Offset: 9}
 		require.NoError(t, client.Group("mail").Commit(t.Context(), afterLastRecord))
 		require.Zero(t, check(t, client).Groups[0].Partitions[0].Lag)
 	})

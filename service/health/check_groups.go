@@ -117,7 +117,7 @@ func (c *collector) coordinatorsUsable() (bool, error) {
 // snapshot instead of sending a request for each.
 func (c *collector) describeGroup(ctx context.Context, name string) (Group, []backlog, diagnostics.Report, error) {
 	var report diagnostics.Report
-	g := Group{GroupInfo: samsa.GroupInfo{Name: name}, Lag: -1, DeadLetters: -1}
+	g := Group{Name: name, Lag: -1, DeadLetters: -1}
 	in, err := c.router.Groups().Describe(ctx, name)
 	if err != nil {
 		return g, nil, report, err

@@ -17,8 +17,8 @@ func TestChangeDuringACheckIsNoCommitBeyondEnd(t *testing.T) {
 		c := collector{snapshot: &snapshot{}, client: client, router: unexported.Router(client), timeout: defaultTimeout}
 		c.collectBrokers(ctx)
 		c.collectTopics(ctx)
-		require.NoError(t, client.Group("g").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "t"}, Offset: 1}))
-		p := samsa.GroupPartition{TopicPartition: samsa.TopicPartition{Topic: "t"}, Committed: 1}
+		require.NoError(t, client.Group("g").Commit(ctx, samsa.Position{Topic: "t", Offset: 1}))
+		p := samsa.GroupPartition{Topic: "t", Committed: 1}
 		require.True(t, c.confirmBeyondEnd(ctx, "g", p))
 
 		producer, err := client.NewProducer(samsa.ProducerConfig{})

@@ -23,10 +23,10 @@ var orders0 = samsa.TopicPartition{Topic: "orders"}
 // healthySnapshot returns a cluster of n voters, with a topic "orders" of one partition on the
 // first three of them.
 func healthySnapshot(n int) *snapshot {
-	s := &snapshot{Report: Report{Time: now}, stallAfter: defaultStallAfter, statusErrs: make(map[samsa.BrokerID]error)}
+	s := &snapshot{Time: now, stallAfter: defaultStallAfter, statusErrs: make(map[samsa.BrokerID]error)}
 	for id := samsa.BrokerID(1); int(id) <= n; id++ {
 		status := &samsa.BrokerStatus{ID: id, Voting: true, DiskFree: 50 << 30, DiskTotal: 100 << 30, Replicas: []samsa.ReplicaStatus{{TopicPartition: orders0}}}
-		s.Brokers = append(s.Brokers, Broker{BrokerInfo: samsa.BrokerInfo{ID: id, Replicas: 1}, Voter: true, Status: status})
+		s.Brokers = append(s.Brokers, Broker{ID: id, Replicas: 1, Voter: true, Status: status})
 		s.Cluster.Voters = append(s.Cluster.Voters, id)
 	}
 	s.Cluster.Controller = 1
@@ -321,7 +321,7 @@ func TestEvaluateGroupProgress(t *testing.T) {
 
 func TestEvaluateKeepsUnusualGroupNamesOutOfCommands(t *testing.T) {
 	s := healthySnapshot(1)
-	s.Groups = []Group{{GroupInfo: samsa.GroupInfo{Name: "a; b\x1b`c"}, DeadLetters: 1}}
+	s.Groups = []Group{{Name: "a; b\x1b`c", DeadLetters: 1}}
 	p := evaluate(*s).Problems[0]
 	require.Equal(t, "Group \"a; b\\x1b`c\" has 1 dead letter.", p.Message)
 	require.Contains(t, p.Remedy, "`samsa dead list GROUP`")

@@ -35,10 +35,9 @@ func TestEvaluateTransactionsNamesOnlyBlockedReaders(t *testing.T) {
 		"marker lost, owner busy": {listed: with(nil, free), atLeaders: atLeader, want: "its coordinator no longer knows it"},
 		"coordinator down":        {listErr: "no leader", atLeaders: atLeader, want: "its coordinator could not be asked"},
 	} {
-		s := snapshot{blockedAfter: time.Minute, openAtLeaders: tt.atLeaders, Report: Report{
+		s := snapshot{blockedAfter: time.Minute, openAtLeaders: tt.atLeaders,
 			Transactions: tt.listed, TransactionsError: tt.listErr,
-			Topics: []Topic{{Config: samsa.TopicConfig{Name: "orders"}, Partitions: []Partition{{HighWatermark: 5, Undecided: 2}, {ID: 1, HighWatermark: 5}}}},
-		}}
+			Topics: []Topic{{Config: samsa.TopicConfig{Name: "orders"}, Partitions: []Partition{{HighWatermark: 5, Undecided: 2}, {ID: 1, HighWatermark: 5}}}}}
 		if s.evaluateTransactions(); tt.want == "" {
 			require.Empty(t, s.Problems, name)
 			continue

@@ -124,7 +124,7 @@ func (g *groupView) addSource(id partition.ID, pos samsa.Position, owner string)
 	name := topic.Config.Name
 	wait, _ := g.router.View.Topic(topics.WaitTopic(g.name, name))
 	s := &source{
-		TopicPartition: samsa.TopicPartition{Topic: name, Partition: id.Partition}, topicID: id.Topic, owner: owner,
+		Topic: name, Partition: id.Partition, topicID: id.Topic, owner: owner,
 		isRequeue: group.IsRequeueTopic(g.name, name), hasWaitLog: int(id.Partition) < len(wait.Partitions), commit: window.ParseCommit(pos),
 		running: make(map[samsa.Offset]diagnostics.Attempt), errors: make(map[samsa.Offset]string),
 		dead: make(map[samsa.Offset]deadletter.Intent),

@@ -37,11 +37,11 @@ func scrapeMetrics(t *testing.T, h http.Handler) map[string]float64 {
 			continue
 		}
 		require.True(t, strings.HasPrefix(line, metric), "%s follows the comments of %s", line, metric)
-		at := strings.LastIndexByte(line, ' ')
-		value, err := strconv.ParseFloat(strings.TrimSuffix(line[at+1:], "\n"), 64)
+		series, number, _ := strings.CutLast(line, " ")
+		value, err := strconv.ParseFloat(strings.TrimSuffix(number, "\n"), 64)
 		require.NoError(t, err, line)
-		require.NotContains(t, samples, line[:at])
-		samples[line[:at]] = value
+		require.NotContains(t, samples, series)
+		samples[series] = value
 	}
 	return samples
 }

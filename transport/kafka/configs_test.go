@@ -111,9 +111,9 @@ func TestAlterConfigsResetsOmittedConfigsButKeepsCompaction(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	cl := newKafkaClient(t, cluster.Addr())
 	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
-	_, err := adm.CreateTopic(ctx, 1, 3, map[string]*string{"retention.ms": kadm.StringPtr("1000"), "cleanup.policy": kadm.StringPtr("compact")}, "a")
+	_, err := adm.CreateTopic(ctx, 1, 3, map[string]*string{"retention.ms": new("1000"), "cleanup.policy": new("compact")}, "a")
 	require.NoError(t, err)
-	got, err := adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "retention.bytes", Value: kadm.StringPtr("5000")}}, "a")
+	got, err := adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "retention.bytes", Value: new("5000")}}, "a")
 	require.NoError(t, err)
 	require.NoError(t, got[0].Err)
 	info, err := cluster.Client().Topic("a").Info(ctx)
@@ -122,7 +122,7 @@ func TestAlterConfigsResetsOmittedConfigsButKeepsCompaction(t *testing.T) {
 	require.Equal(t, 7*24*time.Hour, info.Config.Retention, "the default")
 	require.True(t, info.Config.Compact, "or retention would delete its keys")
 
-	got, err = adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "flush.seconds", Value: kadm.StringPtr("1")}}, "a")
+	got, err = adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "flush.seconds", Value: new("1")}}, "a")
 	require.NoError(t, err)
 	require.ErrorIs(t, got[0].Err, kerr.InvalidConfig)
 	require.Contains(t, got[0].ErrMessage, "flush.seconds is not a configuration")
@@ -136,10 +136,10 @@ func TestThrottleRateCanBeDeletedButNotSet(t *testing.T) {
 	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
 	for op, want := range map[kadm.IncrementalOp]error{kadm.DeleteConfig: nil, kadm.SetConfig: kerr.InvalidRequest} {
-		got, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.rate", Value: kadm.StringPtr("1")}}, 0)
+		got, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.rate", Value: new("1")}}, 0)
 		require.NoError(t, err)
 		require.ErrorIs(t, got[0].Err, want)
-		got, err = adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.replicas", Value: kadm.StringPtr("*")}}, "a")
+		got, err = adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.replicas", Value: new("*")}}, "a")
 		require.NoError(t, err)
 		require.NoError(t, got[0].Err, "without a rate, the list of replicas has no effect in Kafka either")
 	}

@@ -184,7 +184,7 @@ func TestClassicClientsNeedCommonProtocol(t *testing.T) {
 	require.NoError(t, kerr.ErrorForCode(got.ErrorCode))
 	r.MemberID = got.MemberID
 	other := kafkaConnectJoinRequest("mine", "", "two")
-	other.ProtocolType, other.InstanceID = "consumer", kadm.StringPtr("j")
+	other.ProtocolType, other.InstanceID = "consumer", new("j")
 	other.Protocols = append([]kmsg.JoinGroupRequestProtocol{{Name: "range"}}, r.Protocols...)
 	joined, second := make(chan *kmsg.JoinGroupResponse, 1), newKafkaClient(t, cluster.Addr())
 	go func() {

@@ -21,7 +21,7 @@ func TestConsumerProtocolMemberKeepsPartitionsAtAnotherListener(t *testing.T) {
 		instance *string
 		closes   bool // the first listener closes cleanly rather than dying
 	}{
-		"static, closed": {kmsg.StringPtr("i"), true}, "static, dead": {kmsg.StringPtr("i"), false}, "dead": {nil, false},
+		"static, closed": {new("i"), true}, "static, dead": {new("i"), false}, "dead": {nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := samsatest.Start(t, 1)
@@ -45,7 +45,7 @@ func TestConsumerProtocolMemberKeepsPartitionsAtAnotherListener(t *testing.T) {
 			}
 			joined := heartbeat(one, 0, func(r *kmsg.ConsumerGroupHeartbeatRequest) {
 				r.RebalanceTimeoutMillis, r.InstanceID, r.Topics = 10_000, tt.instance, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-				r.SubscribedTopicNames, r.SubscribedTopicRegex = []string{"payments"}, kmsg.StringPtr("orders-.*")
+				r.SubscribedTopicNames, r.SubscribedTopicRegex = []string{"payments"}, new("orders-.*")
 			})
 			require.Zero(t, joined.ErrorCode)
 			require.Len(t, joined.Assignment.Topics, 2)
@@ -97,7 +97,7 @@ func TestConsumerKeepsPartitionsWhenCoordinatorDies(t *testing.T) {
 			cluster := samsatest.Start(t, 3)
 			require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6, Replicas: 3}))
 			ctx, peers, lost := contextWithTimeout(t, 60*time.Second), startListenersAndGetAddrs(t, cluster), make(chan map[string][]int32, 100)
-			position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}
+			position := samsa.Position{Topic: "a"}
 			require.NoError(t, cluster.Client().Group("g").Commit(ctx, position)) // creates the coordinator before the client looks for it
 			onLost := func(_ context.Context, _ *kgo.Client, ps map[string][]int32) { lost <- ps }
 			cl := newKafkaClient(t, peers[1], append(opts, kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"),
@@ -142,7 +142,7 @@ func TestConsumersFailOverFromClosedListener(t *testing.T) {
 			cluster := samsatest.Start(t, 3)
 			ctx := contextWithTimeout(t, 30*time.Second)
 			require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 3, Replicas: 3}))
-			require.NoError(t, cluster.Client().Group("g").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}))
+			require.NoError(t, cluster.Client().Group("g").Commit(ctx, samsa.Position{Topic: "a"}))
 			peers, listeners := startListenerPerBroker(t, cluster)
 			lost := make(chan map[string][]int32, 100)
 			cl := newKafkaClient(t, peers[1], kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), protocol,

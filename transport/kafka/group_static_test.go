@@ -124,7 +124,7 @@ func TestConsumerProtocolRejectsUnreleasedInstanceID(t *testing.T) {
 	cl := newKafkaClient(t, cluster.Addr())
 	heartbeat := func(id string, epoch int32) *kmsg.ConsumerGroupHeartbeatResponse {
 		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-		r.Group, r.MemberID, r.MemberEpoch, r.InstanceID, r.SubscribedTopicNames = "g", id, epoch, kmsg.StringPtr("i"), []string{"a"}
+		r.Group, r.MemberID, r.MemberEpoch, r.InstanceID, r.SubscribedTopicNames = "g", id, epoch, new("i"), []string{"a"}
 		r.RebalanceTimeoutMillis, r.Topics = 10_000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		a, err := r.RequestWith(contextWithTimeout(t, 10*time.Second), cl)
 		require.NoError(t, err)
@@ -165,7 +165,7 @@ func TestStaticMembersKeepPartitionsDuringFailover(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6, Replicas: 3}))
 	ctx, peers := contextWithTimeout(t, 60*time.Second), startListenersAndGetAddrs(t, cluster)
-	position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}
+	position := samsa.Position{Topic: "a"}
 	require.NoError(t, cluster.Client().Group("g").Commit(ctx, position)) // creates the coordinator before the clients look for it
 	produceNumberedRecords(t, newKafkaClient(t, peers[1]), "a", 0, 60)
 	var clients []chan int

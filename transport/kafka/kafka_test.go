@@ -174,7 +174,7 @@ func TestClosingListenerRejectsNewMembers(t *testing.T) {
 	names := make(map[samsa.BrokerID]string) // a group for each coordinator
 	for i := 0; len(names) < 3; i++ {
 		name := fmt.Sprint("g", i)
-		require.NoError(t, cluster.Client().Group(name).Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}))
+		require.NoError(t, cluster.Client().Group(name).Commit(ctx, samsa.Position{Topic: "a"}))
 		at := kadm.NewClient(cl).FindGroupCoordinators(ctx, name)
 		require.NoError(t, at.Error())
 		names[samsa.BrokerID(at[name].NodeID)] = name

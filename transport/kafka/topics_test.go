@@ -20,7 +20,7 @@ func TestTopicsCanBeCreatedExpandedAndDeleted(t *testing.T) {
 	cl := newKafkaClient(t, cluster.Addr())
 	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
 
-	created, err := adm.CreateTopic(ctx, 2, -1, map[string]*string{"retention.ms": kadm.StringPtr("3600000"), "cleanup.policy": kadm.StringPtr("compact")}, "a")
+	created, err := adm.CreateTopic(ctx, 2, -1, map[string]*string{"retention.ms": new("3600000"), "cleanup.policy": new("compact")}, "a")
 	require.NoError(t, err)
 	require.EqualValues(t, 2, created.NumPartitions)
 	require.EqualValues(t, 3, created.ReplicationFactor)
@@ -47,7 +47,7 @@ func TestTopicsCanBeCreatedExpandedAndDeleted(t *testing.T) {
 	} {
 		var config map[string]*string
 		if tt.config != "" {
-			config = map[string]*string{tt.config: kadm.StringPtr("x")}
+			config = map[string]*string{tt.config: new("x")}
 		}
 		got, err := adm.CreateTopic(ctx, tt.partitions, tt.replicas, config, tt.topic)
 		require.ErrorIs(t, err, tt.want, tt.topic)
@@ -98,7 +98,7 @@ func TestTopicsAreAutoCreatedOnlyIfEnabled(t *testing.T) {
 func TestCreateTopicsDistinguishesInvalidNameFromInvalidConfig(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	adm, ctx := kadm.NewClient(newKafkaClient(t, cluster.Addr())), contextWithTimeout(t, 20*time.Second)
-	small := map[string]*string{"segment.bytes": kadm.StringPtr("200")}
+	small := map[string]*string{"segment.bytes": new("200")}
 	_, err := adm.CreateTopic(ctx, 1, 1, small, "a")
 	require.ErrorIs(t, err, kerr.InvalidConfig)
 	_, err = adm.CreateTopic(ctx, 1, 1, small, "a b")

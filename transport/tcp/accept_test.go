@@ -99,8 +99,7 @@ func TestStalledConnectionsUseLittleMemory(t *testing.T) {
 		require.Less(t, memoryInUse()-before, 50<<20)
 		_, err := joinNode(t, tr, "", nil).Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
-		time.Sleep(handshakeTimeout + time.Second)
-		synctest.Wait()
+		synctest.Sleep(handshakeTimeout + time.Second)
 		_, err = conns[1999].Write([]byte("x"))
 		require.Error(t, err, "an incomplete handshake must time out")
 		for _, c := range conns {

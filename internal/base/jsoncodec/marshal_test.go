@@ -208,12 +208,12 @@ type (
 		*Right
 		inner    `json:"in"`
 		Deep     level
-		Skipped  level             `json:"-"`
-		Dash     int               `json:"-,"` //nolint:staticcheck // the field is named "-"
-		Renamed  set               `json:"a b<"`
-		Invalid  int               `json:"a\\b"` //nolint:staticcheck // the tag is invalid on purpose
-		Empty    level             `json:",omitempty"`
-		EmptySet set               `json:",omitempty"`
+		Skipped  level `json:"-"`
+		Dash     int   `json:"-,"` //nolint:staticcheck // the field is named "-"
+		Renamed  set   `json:"a b<"`
+		Invalid  int   `json:"a\\b"` //nolint:staticcheck // the tag is invalid on purpose
+		Empty    level `json:",omitempty"`
+		EmptySet omittable[set]
 		List     []any             `json:",omitempty"`
 		Float    float64           `json:",omitempty"`
 		Zero     set               `json:",omitzero"`
@@ -296,4 +296,9 @@ func BenchmarkMarshal(b *testing.B) {
 			}
 		})
 	}
+}
+
+// With a type parameter, go fix leaves omitempty on a struct, where it must have no effect.
+type omittable[T any] struct {
+	Value T `json:",omitempty"`
 }

@@ -121,7 +121,7 @@ func (t *table) evict(c class) {
 func (t *table) statuses(now time.Time) []protocol.BackupStatus {
 	var all []protocol.BackupStatus
 	for _, e := range *t {
-		s := protocol.BackupStatus{BackupReport: protocol.BackupReport{Archive: e.archive, Forget: e.forgotten}, SinceReport: max(now.Sub(e.reportedAt), 0)}
+		s := protocol.BackupStatus{Archive: e.archive, Forget: e.forgotten, SinceReport: max(now.Sub(e.reportedAt), 0)}
 		if !e.forgotten {
 			s.Age, s.Complete, s.MaxAge, s.Point, s.Error = max(now.Sub(e.currentAt), 0), e.complete, e.maxAge, e.point, e.failure
 		}

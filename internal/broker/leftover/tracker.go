@@ -43,7 +43,7 @@ type tracker struct {
 func newTracker(host Host, file string, period time.Duration) *tracker {
 	now, interval := time.Now(), min(max(period/20, time.Second), maxTickInterval)
 	return &tracker{
-		Host: host, ledger: ledger{period: period}, path: filepath.Join(host.Dir, file),
+		Host: host, period: period, path: filepath.Join(host.Dir, file),
 		ticker: idle.NewTicker(now, interval), interval: interval, startedAt: now,
 	}
 }

@@ -53,8 +53,7 @@ func runInBubble(t *testing.T, name string, test func(*testing.T)) {
 
 // advance lets virtual time pass, and waits for the effects.
 func advance(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 // set replaces the state, and waits for the immediate effects.

@@ -170,16 +170,17 @@ func (p Program) verdict(ctx context.Context, store backup.Store, archive string
 			fmt.Sprintf("%s -point %d  restores the newest usable point, which has %s", restore, v.Usable.Number, textfmt.Plural(int(v.Usable.Records), "record")),
 		}
 	}
-	partial := restore + " -partial  restores all that is intact"
+	var partial strings.Builder
+	partial.WriteString(restore + " -partial  restores all that is intact")
 	for point, err := range backup.Points(ctx, store) { // v.Newest omits the points that follow a damaged one
 		if err == nil {
-			partial += fmt.Sprintf(" of point %d, which had %s", point.Number, textfmt.Plural(int(point.Records), "record"))
+			fmt.Fprintf(&partial, " of point %d, which had %s", point.Number, textfmt.Plural(int(point.Records), "record"))
 		}
 		if !errors.Is(err, backup.ErrDamaged) {
 			break
 		}
 	}
-	lines = append(lines, partial, "to replace a lost cluster, add -adopt, and -dir for a single stopped broker")
+	lines = append(lines, partial.String(), "to replace a lost cluster, add -adopt, and -dir for a single stopped broker")
 	if len(v.Damage) > 0 {
 		lines = slices.Insert(lines, 0, "if the cluster still has its data, do not restore: restart its backup, which replaces missing objects, and verify again")
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -25,10 +24,10 @@ func TestFailingHandlersRankRightAfterCriticalProblems(t *testing.T) {
 			problem(health.FailingHandler, "crm"),
 		},
 		Groups: []health.Group{
-			{GroupInfo: samsa.GroupInfo{Name: "audit"}},
-			{GroupInfo: samsa.GroupInfo{Name: "blip"}},
-			{GroupInfo: samsa.GroupInfo{Name: "crm"}, FailingFor: 150 * time.Second},
-			{GroupInfo: samsa.GroupInfo{Name: "tax"}, FailingFor: 70 * time.Minute},
+			{Name: "audit"},
+			{Name: "blip"},
+			{Name: "crm", FailingFor: 150 * time.Second},
+			{Name: "tax", FailingFor: 70 * time.Minute},
 		},
 	}
 	var got [][]string

@@ -101,7 +101,7 @@ func (s *state) copyPayload(rec *consume.Record) *payload {
 func (s *state) decodeVersion(v *version) {
 	s.decoding = consume.Record{
 		Topic: s.config.Name, TopicID: v.topic, Partition: v.partition,
-		Record: log.Record{Offset: v.offset, Timestamp: v.timestamp, Value: v.undecoded.value, Headers: v.undecoded.headers},
+		Offset: v.offset, Timestamp: v.timestamp, Value: v.undecoded.value, Headers: v.undecoded.headers,
 	}
 	v.value, v.undecoded = s.decode(&s.decoding), nil
 }

@@ -65,7 +65,7 @@ func writesOf(req kmsg.Request) (writes []testhook.Write) {
 
 func committedOffsets(req kmsg.Request) (all []testhook.Record) {
 	add := func(topic string, partition int32, offset int64) {
-		all = append(all, testhook.Record{Partition: testhook.Partition{Topic: topic, Number: int(partition)}, Offset: offset})
+		all = append(all, testhook.Record{Topic: topic, Number: int(partition), Offset: offset})
 	}
 	switch req := req.(type) {
 	case *kmsg.OffsetCommitRequest:

@@ -11,7 +11,7 @@ import (
 func TestRunningShareGroupKeepsItsOffsets(t *testing.T) {
 	run(t, 1, func(t *testing.T, f *fixture) {
 		f.start("a", 1)
-		deletion := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "jobs"}, Offset: -1}
+		deletion := samsa.Position{Topic: "jobs", Offset: -1}
 		require.ErrorIs(t, f.Client().Group("mail").Commit(t.Context(), deletion), samsa.ErrGroupNotEmpty)
 	})
 }
@@ -22,12 +22,12 @@ func TestRunningShareGroupGivesUpTheOffsetsOfAFormerTopic(t *testing.T) {
 		require.NoError(t, f.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "former"}))
 		w := f.start("a", 1)
 		w.leave()
-		former := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "former"}}
+		former := samsa.Position{Topic: "former"}
 		require.NoError(t, group.Commit(ctx, former))
 		f.start("b", 1)
 
 		former.Offset = -1
-		current := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "jobs"}, Offset: -1}
+		current := samsa.Position{Topic: "jobs", Offset: -1}
 		require.ErrorIs(t, group.Commit(ctx, former, current), samsa.ErrGroupNotEmpty)
 		require.NoError(t, group.Commit(ctx, former))
 		info, err := group.Info(ctx)

@@ -170,11 +170,11 @@ func TestOperatorEvictsResetsAndDeletes(t *testing.T) {
 		w.expect("x2")
 		require.NoError(t, g.Reset(t.Context(), samsa.StartEarliest))
 		w.expect("x1 y1")
-		require.NoError(t, g.Commit(t.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "jobs"}, Offset: 100}))
+		require.NoError(t, g.Commit(t.Context(), samsa.Position{Topic: "jobs", Offset: 100}))
 		w.expect("")
 		f.produce("z")
 		w.expect("z1")
-		require.NoError(t, g.Commit(t.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "jobs"}, Offset: 1, Epoch: 99}))
+		require.NoError(t, g.Commit(t.Context(), samsa.Position{Topic: "jobs", Offset: 1, Epoch: 99}))
 		w.expect("y1 z1")
 
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -18,7 +18,7 @@ func TestResetCoversNoRecordThatReusesItsOffsets(t *testing.T) {
 			require.NoError(t, f.Client().Group("mail").Reset(t.Context(), samsa.StartLatest))
 		},
 		"Commit": func(t *testing.T, f *fixture, _ samsa.BrokerID) {
-			pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "jobs"}, Offset: 2}
+			pos := samsa.Position{Topic: "jobs", Offset: 2}
 			require.NoError(t, f.Client().Group("mail").Commit(t.Context(), pos))
 		},
 		"Kafka's tool": func(t *testing.T, f *fixture, at samsa.BrokerID) {

@@ -117,7 +117,7 @@ func (f *fixture) send(value string) {
 }
 
 func (f *fixture) commit(group string, offset samsa.Offset) {
-	position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: offset, Epoch: -1}
+	position := samsa.Position{Topic: topic, Offset: offset, Epoch: -1}
 	require.NoError(f, f.client().Group(group).Commit(f.Context(), position))
 }
 

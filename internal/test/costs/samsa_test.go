@@ -166,7 +166,7 @@ func samsaShareMember(f *fixture) {
 		Op: share.Heartbeat, Group: f.shareGroup, MemberID: self, Member: share.Member{Epoch: f.shareEpoch},
 	})
 	req := share.FetchRequest{
-		Group: f.shareGroup, Holder: share.Holder{Member: self, Session: f.next()},
+		Group: f.shareGroup, Member: self, Session: f.next(),
 		MaxWaitMs: 100, MaxRecords: many, MaxBytes: 1 << 20,
 	}
 	next := share.PartitionRequest{ID: f.id, Fetch: true, Added: true}
@@ -265,9 +265,10 @@ func restore(f *fixture) {
 	id := partition.ID{Topic: t.ID}
 	call(f, protocol.TransferLeader, partition.TransferRequest{Seen: f.seen(), ID: id, To: 1})
 	f.expect(call(f, protocol.Load, partition.LoadRequest{ID: id, Mark: name, End: 1}, batchOf(nil)).End)
-	call(f, protocol.CommitRestored, offsets.RestoreRequest{Mark: name, CommitRequest: offsets.CommitRequest{
+	call(f, protocol.CommitRestored, offsets.RestoreRequest{
+		Mark:  name,
 		Group: f.idleGroup, MemberEpoch: offsets.NoMember, Partitions: commitOf(id),
-	}})
+	})
 	call(f, protocol.FinishRestore, partition.FinishRestoreRequest{Seen: f.seen(), Mark: name})
 	call(f, protocol.DeleteTopic, partition.DeleteTopicRequest{Seen: f.seen(), Topic: t.ID})
 }

@@ -176,8 +176,7 @@ func TestStateIsIndexedDuringTheBackoffOfAMerge(t *testing.T) {
 
 		runs := len(h.indexFiles())
 		merges.Store(0)
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.Positive(t, merges.Load())
 		require.LessOrEqual(t, int(merges.Load()), 2*runs, "a retry attempts each merge once")
 

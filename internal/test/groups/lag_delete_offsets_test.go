@@ -28,7 +28,7 @@ func TestRunningGroupForgetsTopicThatItNoLongerReads(t *testing.T) {
 		require.Len(f, problems, 1)
 		require.Contains(f, problems[0].Remedy, "`samsa group delete-offsets mail orders`")
 
-		rewind := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}}
+		rewind := samsa.Position{Topic: "orders"}
 		require.ErrorIs(f, f.group.Commit(f.Context(), rewind), samsa.ErrGroupNotEmpty)
 		err := f.group.Commit(f.Context(), deletion("orders"), deletion("tenant-1"))
 		require.ErrorIs(f, err, samsa.ErrGroupNotEmpty)

@@ -90,5 +90,5 @@ func (f *lagFixture) requireLag(want map[string]int) {
 }
 
 func deletion(topic string) samsa.Position {
-	return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1}
+	return samsa.Position{Topic: topic, Offset: -1}
 }

@@ -60,14 +60,14 @@ func TestLagOfStoppedGroupIsWhatItWillRead(t *testing.T) {
 func TestSelfAssignedConsumerHasNoLagInOtherPartitions(t *testing.T) {
 	withLagFixture(t, func(f *lagFixture) {
 		f.create("orders", 2)
-		require.NoError(f, f.group.Commit(f.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}}))
+		require.NoError(f, f.group.Commit(f.Context(), samsa.Position{Topic: "orders"}))
 		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 3))
 		f.fill("orders")
 		f.requireLag(map[string]int{"orders": 1})
 
 		f.consume(samsa.StartEarliest, "orders")()
 		f.create("rides", 2)
-		require.NoError(f, f.group.Commit(f.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "rides"}}))
+		require.NoError(f, f.group.Commit(f.Context(), samsa.Position{Topic: "rides"}))
 		f.fill("rides")
 		f.requireLag(map[string]int{"orders": 0, "rides": 1})
 	})
@@ -77,7 +77,7 @@ func TestRetiredGroupHasNoLagInNewPartitions(t *testing.T) {
 	withLagFixture(t, func(f *lagFixture) {
 		f.create("tenant-1", 1)
 		f.consume(samsa.StartEarliest, "tenant-*")()
-		retired := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "tenant-1"}, Metadata: deploy.Retire("")}
+		retired := samsa.Position{Topic: "tenant-1", Metadata: deploy.Retire("")}
 		require.NoError(f, f.group.Commit(f.Context(), retired))
 		require.NoError(f, f.client.AddPartitions(f.Context(), "tenant-1", 2))
 		f.create("tenant-2", 1)

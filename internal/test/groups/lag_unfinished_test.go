@@ -53,7 +53,7 @@ func TestUnreadableCommitOfHandlerPreventsDeletionOfItsOffset(t *testing.T) {
 	withLagFixture(t, func(f *lagFixture) {
 		for topic, metadata := range map[string]string{"orders": "h1AYDQlf+8", "news": "h1.example.com", "mails": "h264"} {
 			f.create(topic, 1)
-			require.NoError(f, f.group.Commit(f.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Metadata: metadata}))
+			require.NoError(f, f.group.Commit(f.Context(), samsa.Position{Topic: topic, Metadata: metadata}))
 		}
 		f.create("rides", 1)
 		stop := f.handle("rides", nil)

@@ -40,7 +40,7 @@ func TestOccupiedIgnoresAppliedJobCommands(t *testing.T) {
 		name := topics.JobCommandTopic("orders")
 		s.createWith(samsa.TopicConfig{Name: name}, samsa.Record{Value: []byte("a")}, samsa.Record{Value: []byte("b")})
 		for _, applied := range []samsa.Offset{1, 2, 3} {
-			commit := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: name}, Offset: applied, Epoch: -1}
+			commit := samsa.Position{Topic: name, Offset: applied, Epoch: -1}
 			require.NoError(t, s.Group(topics.SchedulerGroup("orders")).Commit(t.Context(), commit))
 			require.Equal(t, applied < 2, s.isOccupied(name), "%d commands are applied", applied)
 		}

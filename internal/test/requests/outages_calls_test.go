@@ -83,7 +83,7 @@ var (
 	newApp   = (*outageSite).app
 
 	event          = samsa.Record{Topic: "events"}
-	position       = samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "events"}, Offset: 1}
+	position       = samsa.Position{Topic: "events", Offset: 1}
 	annReadsEvents = samsa.ACL{Principal: "User:ann", Resource: samsa.ResourceTopic, Name: "events", Operation: samsa.ACLRead}
 	grant          = samsa.Grant{Principal: "User:ann", May: samsa.MaySend, Name: "events"}
 	job            = jobs.ByID("orders", "later")

@@ -59,8 +59,7 @@ func TestRequireACLsLogsARepeatedRefusalOnce(t *testing.T) {
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = b.Close() })
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Greater(t, controller.rejections.Load(), int32(1))
 		require.EqualValues(t, 1, logged.lines.Load())
 	})

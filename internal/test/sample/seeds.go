@@ -66,29 +66,30 @@ func HasSeedCount() bool { return os.Getenv(countVariable) != "" }
 // replayCommand returns a command for the root of the repository. It repeats every setting that
 // may affect a seed.
 func replayCommand(name string, seed uint64) string {
-	command := fmt.Sprint(firstVariable, "=", seed)
+	var command strings.Builder
+	fmt.Fprint(&command, firstVariable, "=", seed)
 	if HasSeedCount() {
-		command += " " + countVariable + "=1"
+		command.WriteString(" " + countVariable + "=1")
 	}
 	if !isSampled() {
-		command += " " + modeVariable + "=full"
+		command.WriteString(" " + modeVariable + "=full")
 	}
-	command += " go test"
+	command.WriteString(" go test")
 	if info, ok := debug.ReadBuildInfo(); ok {
-		command += " -C ." + strings.TrimSuffix(strings.TrimPrefix(info.Path, "github.com/samsalog/samsa"), ".test")
+		command.WriteString(" -C ." + strings.TrimSuffix(strings.TrimPrefix(info.Path, "github.com/samsalog/samsa"), ".test"))
 	}
 	if Race {
-		command += " -race"
+		command.WriteString(" -race")
 	}
-	command += " -run '^" + strings.ReplaceAll(regexp.QuoteMeta(name), "/", "$/^") + "$'"
+	command.WriteString(" -run '^" + strings.ReplaceAll(regexp.QuoteMeta(name), "/", "$/^") + "$'")
 	keep := false // also applies to a flag's value in the next argument
 	for _, arg := range os.Args[1:] {
 		if strings.HasPrefix(arg, "-") {
 			keep = !strings.HasPrefix(arg, "-test.")
 		}
 		if keep {
-			command += " " + arg
+			command.WriteString(" " + arg)
 		}
 	}
-	return command
+	return command.String()
 }

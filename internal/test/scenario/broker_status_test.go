@@ -44,7 +44,7 @@ func TestBrokerStatusReportsDiskReplicasAndDamage(t *testing.T) {
 		size := status.Replicas[0].Bytes
 		require.Greater(t, size, int64(1000))
 		require.Equal(t, samsa.BrokerStatus{ID: 1, Epoch: client.Cluster().Brokers[0].Epoch, Voting: true, DiskFree: -1, DiskTotal: -1, Replicas: []samsa.ReplicaStatus{
-			{TopicPartition: samsa.TopicPartition{Topic: "orders"}, Leader: true, Bytes: size, HighWatermark: 1, End: 1},
+			{Topic: "orders", Leader: true, Bytes: size, HighWatermark: 1, End: 1},
 		}, Limits: cluster.Broker(1).Limits()}, status)
 
 		synctest.Wait()

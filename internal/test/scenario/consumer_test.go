@@ -177,7 +177,7 @@ func TestCommitMetadataIsVisibleToNextMember(t *testing.T) {
 		recs, err := consumer.Poll(ctx, 1)
 		require.NoError(t, err)
 		require.NoError(t, consumer.CommitAt(ctx, samsa.Position{TopicPartition: orders, Offset: 3, Epoch: recs[0].Epoch, Metadata: "note"}))
-		require.ErrorIs(t, consumer.CommitAt(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "cars"}}), samsa.ErrNotAssigned)
+		require.ErrorIs(t, consumer.CommitAt(ctx, samsa.Position{Topic: "cars"}), samsa.ErrNotAssigned)
 		return recs[0]
 	}
 	first := read(samsa.Position{TopicPartition: orders, Offset: -1, Epoch: -1})

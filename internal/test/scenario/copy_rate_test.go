@@ -99,7 +99,7 @@ func TestCopyRateDoesNotSlowMissingReplicasOfTheOffsets(t *testing.T) {
 	withBacklogToCopy(t, func(t *testing.T, s *statefulSet) {
 		s.stop(3, time.Minute)
 		s.stop(4, time.Minute)
-		position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: ordersTopic}, Offset: 1}
+		position := samsa.Position{Topic: ordersTopic, Offset: 1}
 		for i := range 100 {
 			require.NoError(t, s.client.Group(fmt.Sprint("group-", i)).Commit(t.Context(), position))
 		}

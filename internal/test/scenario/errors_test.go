@@ -246,7 +246,7 @@ func TestInvalidNamesFailWithoutACluster(t *testing.T) {
 				errOnly(p.Send(ctx, recs[0])), errOnly(p.SendAll(ctx, recs)), errOnly(p.SendTogether(ctx, recs)),
 				errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{name}})),
 				client.Group("g").Reset(ctx, samsa.StartEarliest, name),
-				client.Group("g").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: name}}),
+				client.Group("g").Commit(ctx, samsa.Position{Topic: name}),
 				c.WaitISR(ctx, name, 1), errOnly(c.Leader(ctx, name, 0)),
 			} {
 				require.ErrorIs(t, err, samsa.ErrInvalidTopic, "call %d", i)

@@ -55,7 +55,7 @@ func (fixedOffset) Begin(context.Context, string, samsa.StoredPartition, samsa.O
 func TestConsumersReadAcrossGaps(t *testing.T) {
 	withGappedTopic(t, false, func(t *testing.T, c *samsatest.Cluster, send func(string) samsa.Record, start time.Time) {
 		client, ctx := c.Client(), t.Context()
-		require.NoError(t, client.Group("committed").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}, Offset: 7, Epoch: -1}))
+		require.NoError(t, client.Group("committed").Commit(ctx, samsa.Position{Topic: "orders", Offset: 7, Epoch: -1}))
 		cases := []struct {
 			cfg  samsa.ConsumerConfig
 			want string
@@ -114,7 +114,7 @@ func TestGroupLagLeavesOutGaps(t *testing.T) {
 		for _, tc := range []struct{ committed, lag, gap samsa.Offset }{
 			{0, 3, 2 * size}, {1, 2, 2 * size}, {2, 1, size}, {7, 1, size}, {size + 1, 1, size}, {size + 2, 1, size}, {size + 3, 0, 0}, {gappedEnd, 0, 0},
 		} {
-			require.NoError(t, g.Commit(t.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}, Offset: tc.committed, Epoch: -1}))
+			require.NoError(t, g.Commit(t.Context(), samsa.Position{Topic: "orders", Offset: tc.committed, Epoch: -1}))
 			info, err := g.Info(t.Context())
 			require.NoError(t, err)
 			require.Equal(t, []samsa.Offset{tc.lag, tc.gap}, []samsa.Offset{info.Partitions[0].Lag, info.Partitions[0].Gap}, "at %d", tc.committed)

@@ -68,7 +68,7 @@ func TestGroupResetRequiresEmptyGroup(t *testing.T) {
 			"Reset":  func() error { return mail.Reset(ctx, samsa.StartEarliest) },
 			"Delete": func() error { return mail.Delete(ctx) },
 			"Commit": func() error {
-				return mail.Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}})
+				return mail.Commit(ctx, samsa.Position{Topic: "orders"})
 			},
 		} {
 			err := change()
@@ -82,8 +82,8 @@ func TestGroupResetRequiresEmptyGroup(t *testing.T) {
 		middle, err := mail.Positions(ctx, samsa.StartAt(begun.Add(4*time.Minute)))
 		require.NoError(t, err)
 		require.Equal(t, []samsa.Position{
-			{TopicPartition: samsa.TopicPartition{Topic: "orders", Partition: 0}, Offset: 4, Epoch: -1},
-			{TopicPartition: samsa.TopicPartition{Topic: "orders", Partition: 1}, Offset: 4, Epoch: -1},
+			{Topic: "orders", Partition: 0, Offset: 4, Epoch: -1},
+			{Topic: "orders", Partition: 1, Offset: 4, Epoch: -1},
 		}, middle)
 		require.Equal(t, []samsa.Offset{10, 10}, committedOffsets(t, mail), "Positions changes nothing")
 		for _, c := range []struct {

@@ -121,7 +121,7 @@ func (m *healingModel) flipBits() {
 		m.sendRound(m.client())
 		for range 1 + m.rng.Intn(10) {
 			group, offset := fmt.Sprint("group-", m.rng.Intn(4)), samsa.Offset(m.rng.Intn(1000))
-			position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "kept"}, Offset: offset, Epoch: -1}
+			position := samsa.Position{Topic: "kept", Offset: offset, Epoch: -1}
 			require.NoError(m, m.client().Group(group).Commit(m.ctx(), position))
 			commits[group] = offset
 		}

@@ -65,9 +65,8 @@ func (m *healingModel) sendTransaction() {
 // newEntry returns a record whose header identifies it.
 func (m *healingModel) newEntry(topic string) *healingEntry {
 	l := m.ledgers[topic]
-	e := &healingEntry{sentAt: time.Now(), Record: samsa.Record{
-		Topic: topic, Key: fmt.Append(nil, m.rng.Intn(8)), Headers: []samsa.Header{{Key: fmt.Sprint(len(l.entries))}},
-	}}
+	e := &healingEntry{sentAt: time.Now(),
+		Topic: topic, Key: fmt.Append(nil, m.rng.Intn(8)), Headers: []samsa.Header{{Key: fmt.Sprint(len(l.entries))}}}
 	if !l.config.Compact || m.rng.Intn(5) > 0 {
 		e.Value = make([]byte, 1+m.rng.Intn(8<<10))
 		m.rng.Read(e.Value)

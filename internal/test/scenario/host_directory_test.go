@@ -34,8 +34,7 @@ func openHostedBroker(t *testing.T, cfg samsa.Config) hostedBroker {
 	b.producer, err = broker.Client().NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	require.NoError(t, b.createAndSend("orders"))
-	time.Sleep(2 * time.Second)
-	synctest.Wait()
+	synctest.Sleep(2 * time.Second)
 	return b
 }
 
@@ -131,8 +130,7 @@ func TestBrokerStopsWhenAPartitionDirectoryIsRemoved(t *testing.T) {
 		b := openHostedBroker(t, samsa.Config{Dir: dir})
 		require.NoError(t, b.createAndSend("invoices"))
 		require.NoError(t, b.Client().DeleteTopic(t.Context(), "invoices"))
-		time.Sleep(31 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(31 * time.Second)
 		require.NoError(t, b.Err())
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, "orders-0")))
 		time.Sleep(31 * time.Second)

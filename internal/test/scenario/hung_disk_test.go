@@ -51,7 +51,7 @@ type hungDiskFixture struct {
 
 var (
 	warmRecord   = samsa.Record{Topic: "warm", Value: []byte("tea")}
-	warmPosition = samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "warm"}, Offset: 1}
+	warmPosition = samsa.Position{Topic: "warm", Offset: 1}
 )
 
 func newHungDiskFixture(t *testing.T, brokers int, dialed bool) *hungDiskFixture {

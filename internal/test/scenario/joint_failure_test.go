@@ -68,7 +68,7 @@ func TestInSyncWaitsForMissingReplicasOfTheOffsets(t *testing.T) {
 		s := n.startSite("shop", 3, 1, 2, 3)
 		s.stop(3)
 		time.Sleep(10 * time.Second)
-		position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}, Offset: 1}
+		position := samsa.Position{Topic: "orders", Offset: 1}
 		require.NoError(t, s.client(1).Group("mail").Commit(n.ctx, position))
 
 		for _, leader := range brokerIDs(1, 2) {

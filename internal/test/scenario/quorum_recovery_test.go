@@ -34,7 +34,7 @@ func loseTwoOfThreeUnderLoad(t *testing.T, c *recoverableCluster, seed int) {
 	require.NoError(t, client.CreateTopic(c.ctx, topic))
 	c.send(client, ordersTopic, "first")
 	commit := func(offset samsa.Offset) {
-		require.NoError(t, client.Group("billing").Commit(c.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: ordersTopic}, Offset: offset, Epoch: -1}))
+		require.NoError(t, client.Group("billing").Commit(c.ctx, samsa.Position{Topic: ordersTopic, Offset: offset, Epoch: -1}))
 	}
 	commit(1)
 	c.waitUntilWhole(survivor, 1, 2, 3)

@@ -183,7 +183,7 @@ func TestClientsWaitUntilRestoreHasFinished(t *testing.T) {
 				return err
 			},
 			func(ctx context.Context) error {
-				return client.Group("g").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: ordersTopic}, Offset: 1})
+				return client.Group("g").Commit(ctx, samsa.Position{Topic: ordersTopic, Offset: 1})
 			},
 		}
 		results := make(chan error, len(calls))

@@ -98,8 +98,7 @@ func (r *restorableCluster) sendAndCheckpoint(client *samsa.Client, n int) {
 		_, err := producer.Send(r.ctx, samsa.Record{Topic: "t", Value: []byte("v")})
 		require.NoError(r.t, err)
 	}
-	time.Sleep(7 * time.Second)
-	synctest.Wait()
+	synctest.Sleep(7 * time.Second)
 }
 
 func (r *restorableCluster) countRecords(client *samsa.Client) (n int) {

@@ -320,7 +320,7 @@ func TestTransactionsForAGroupWithoutCoordinatorStallOtherReadersOnce(t *testing
 			f.requireOneBriefStallAtMost(func() {
 				for _, err := range f.attempt(3, func(ctx context.Context) error {
 					return transactor.Do(ctx, func(tx *samsa.Tx) error {
-						return errors.Join(tx.CommitAt(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "near", Partition: 1}, Offset: 1}), sendToEach("near")(tx))
+						return errors.Join(tx.CommitAt(samsa.Position{Topic: "near", Partition: 1, Offset: 1}), sendToEach("near")(tx))
 					})
 				}) {
 					require.ErrorIs(f, err, context.DeadlineExceeded)

@@ -88,7 +88,7 @@ func TestConsumersStartAtAnOpenTransaction(t *testing.T) {
 		time.Sleep(time.Second)
 		tx := l.begin("a", "b")
 		time.Sleep(time.Second)
-		beyond := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "ledger"}, Offset: 100}
+		beyond := samsa.Position{Topic: "ledger", Offset: 100}
 		require.NoError(l, l.client.Group("out of range").Commit(l.ctx, beyond))
 		require.NoError(l, l.client.Group("reset").Reset(l.ctx, samsa.StartLatest, "ledger"))
 		consumers := map[string]*samsa.Consumer{
@@ -163,7 +163,7 @@ func TestRangeWaitsForOpenTransaction(t *testing.T) {
 func TestLagCountsUndecidedRecordsButNoTrailingMarkers(t *testing.T) {
 	withLedger(t, false, func(l ledger) {
 		require.NoError(l, l.begin("a").Commit())
-		require.NoError(l, l.client.Group("audit").Commit(l.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "ledger"}, Offset: 1}))
+		require.NoError(l, l.client.Group("audit").Commit(l.ctx, samsa.Position{Topic: "ledger", Offset: 1}))
 		require.Zero(l, l.lag())
 		tx := l.begin(slices.Repeat([]string{"b"}, 20)...)
 		begun := time.Now()

@@ -452,7 +452,7 @@ func TestManualOffsetsAreNeverRewound(t *testing.T) {
 	withTransactions(t, func(f *transactionFixture) {
 		c := f.consumer("1", "2")
 		tr := f.transactor(samsa.TransactorConfig{Consumer: c, ManualOffsets: true})
-		at := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "in"}, Offset: 1, Metadata: "m"}
+		at := samsa.Position{Topic: "in", Offset: 1, Metadata: "m"}
 		f.poll(c)
 		require.Error(f.t, tr.Do(f.ctx, func(tx *samsa.Tx) error { return errors.Join(tx.CommitAt(at), errChangedMind) }))
 		require.Equal(f.t, "2", f.poll(c))

@@ -205,7 +205,7 @@ func TestHandlersKeepUnfinishedRecordsBelowTruncation(t *testing.T) {
 }
 
 func TestTruncationDoesNotRewindValidPositions(t *testing.T) {
-	end := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "t"}, Offset: 15} // its Epoch is not set
+	end := samsa.Position{Topic: "t", Offset: 15} // its Epoch is not set
 	runWithTruncatedTopic(t, "below the cut", samsa.Synced, func(f truncatedTopic) {
 		require.Equal(f, f.send("old", 3), f.consume())
 		kept := f.send("mid", 7)[:2]

@@ -21,7 +21,7 @@ func (sim *simulation) deployService() {
 	for _, cfg := range topicConfigs {
 		sim.withLock(func() { sim.topics[cfg.Name] = &topic{TopicConfig: cfg} })
 	}
-	sim.withLock(func() { sim.topics[bookmarks] = &topic{TopicConfig: samsa.TopicConfig{Name: bookmarks, Compact: true}} })
+	sim.withLock(func() { sim.topics[bookmarks] = &topic{Name: bookmarks, Compact: true} })
 	sim.startService()
 	sim.must(sim.client.CreateTopic(sim.ctx, samsa.TopicConfig{Name: bookmarks}))
 	sim.commitBookmark()

@@ -169,7 +169,7 @@ const bookmarks = "bookmarks"
 func (sim *simulation) commitBookmark() {
 	r := sim.newRecord(bookmarks, healthy)
 	sim.logEvent("commit record %d as the metadata of an offset", r.id)
-	position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: bookmarks}, Metadata: r.payloadMarker()}
+	position := samsa.Position{Topic: bookmarks, Metadata: r.payloadMarker()}
 	sim.must(sim.client.Group(bookmarks).Commit(sim.ctx, position))
 	sim.withLock(func() {
 		r.key, r.tombstone, r.delivery = bookmarks, false, handled

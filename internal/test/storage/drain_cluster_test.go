@@ -36,7 +36,7 @@ func runDrainSiteWith(t *testing.T, brokers int, style style, test func(*drainSi
 		cluster := samsatest.SetupConfig(t, samsatest.Config{Brokers: brokers, Broker: samsa.Config{DiskLimit: queueDiskBytes}, Logger: quiet})
 		q := newQueue(t, cluster.Dial, style)
 		app, stop := q.startApp(func(*service.App) {})
-		test(&drainSite{sender: sender{queue: q, app: app}, stopApp: stop, cluster: cluster})
+		test(&drainSite{queue: q, app: app, stopApp: stop, cluster: cluster})
 	})
 }
 

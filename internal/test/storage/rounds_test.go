@@ -244,8 +244,7 @@ func TestHungSegmentDelaysNeitherRoundsNorOtherLateWrites(t *testing.T) {
 			require.NoError(t, errors.Join(h.sendWave(ctx, 20<<10)[1:]...))
 			cancel()
 			h.segmentWrites.Store(0)
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			require.GreaterOrEqual(t, h.segmentWrites.Load(), int64(partitions-1))
 		}
 	})

@@ -101,7 +101,7 @@ func TestCountHeldNamesTheGroupOfThePartitionWithMostRecords(t *testing.T) {
 		}
 		time.Sleep(2 * time.Hour)
 		countAfter := func(group string, p samsa.PartitionID, offset samsa.Offset) string {
-			position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "invoices", Partition: p}, Offset: offset}
+			position := samsa.Position{Topic: "invoices", Partition: p, Offset: offset}
 			require.NoError(f, f.client.Group(group).Commit(f.Context(), position))
 			router := unexported.Router(f.client)
 			stored, _ := router.View.Topic("invoices")

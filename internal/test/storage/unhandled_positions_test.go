@@ -22,7 +22,7 @@ func TestSlowestPositionsCoverAllGroupsAndWantedPartitions(t *testing.T) {
 			return partition.ID{Topic: found.ID, Partition: n}
 		}
 		commit := func(name, topic string, n samsa.PartitionID, offset samsa.Offset) {
-			position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: n}, Offset: offset}
+			position := samsa.Position{Topic: topic, Partition: n, Offset: offset}
 			require.NoError(f, f.client.Group(name).Commit(ctx, position))
 		}
 		f.runBriefly(func(app *service.App) {

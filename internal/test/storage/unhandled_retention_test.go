@@ -110,7 +110,7 @@ func TestFormerInputIsHeldUntilItsOffsetsAreDeletedAndFormerNameHoldsNothing(t *
 		stop = f.start(f.mail(receipts))
 		require.Equal(f, 2, f.stored(invoices), "both are in one segment")
 		require.Contains(f, f.holds()[0].Remedy, "`samsa group delete-offsets mail invoices`")
-		deletion := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "invoices"}, Offset: -1}
+		deletion := samsa.Position{Topic: "invoices", Offset: -1}
 		require.NoError(f, f.client.Group("mail").Commit(f.Context(), deletion))
 		stop()
 		f.send(receipts, 3)
@@ -208,7 +208,7 @@ func TestCommitBeyondTheEndHoldsAllRecords(t *testing.T) {
 		f.runBriefly(f.mail(invoices.With(samsa.TopicConfig{Partitions: 1})))
 		f.send(invoices, 1, 2)
 		commit := func(offset samsa.Offset) {
-			position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "invoices"}, Offset: offset}
+			position := samsa.Position{Topic: "invoices", Offset: offset}
 			require.NoError(f, f.client.Group("mail").Commit(f.Context(), position))
 		}
 		commit(3)

@@ -33,11 +33,11 @@ func (o *Outbox) label(batch int64) string {
 
 // batchOf is the inverse of [Outbox.label]. It returns zero for a row that is not published.
 func batchOf(label string) (int64, error) {
-	slash := strings.LastIndexByte(label, '/')
-	if slash < 0 {
+	_, number, ok := strings.CutLast(label, "/")
+	if !ok {
 		return 0, nil
 	}
-	return strconv.ParseInt(label[slash+1:], 10, 64)
+	return strconv.ParseInt(number, 10, 64)
 }
 
 func (r *row) position() position { return position{r.batch, r.id} }

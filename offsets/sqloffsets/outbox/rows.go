@@ -64,7 +64,7 @@ func checkEncodable(rec *samsa.Record) error {
 }
 
 func newRow(rec *samsa.Record) row {
-	r := row{rowID: rowID{nonce: rand.Int64()}, topic: rec.Topic, partition: int64(rec.Partition)}
+	r := row{nonce: rand.Int64(), topic: rec.Topic, partition: int64(rec.Partition)}
 	if r.keyHash = r.nonce; rec.Key != nil {
 		r.keyHash = hashOf(rec.Topic + "/" + string(rec.Key))
 	}

@@ -82,7 +82,7 @@ func TestLoopCatchesUpARestoredDatabase(t *testing.T) {
 			needsReset := strings.Contains(s.log.String(), "`samsa group reset billing payments/0 -to 1`")
 			require.Equal(s, kind == "plain handler", needsReset)
 			if needsReset {
-				at := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "payments"}, Offset: 1}
+				at := samsa.Position{Topic: "payments", Offset: 1}
 				require.NoError(s, s.client.Group("billing").Commit(s.ctx, at))
 				s.payAndStop(s.deploy("loop"))
 			}
@@ -183,7 +183,7 @@ func TestLoopFailsAfterTheCommitOfAPlainConsumer(t *testing.T) {
 	inVirtualTime(t, func(s *site) {
 		s.payAndStop(s.deploy("loop"), 1)
 		s.pay(s.open(), 2)
-		at := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "payments"}, Offset: 2}
+		at := samsa.Position{Topic: "payments", Offset: 2}
 		require.NoError(s, s.client.Group("billing").Commit(s.ctx, at))
 		require.True(s, s.deployWithRemedies("loop", 3), "%s", &s.log)
 		require.Equal(s, []int{1, 3}, s.booked(), "the consumer has dealt with the second payment")

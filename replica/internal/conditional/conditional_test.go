@@ -49,7 +49,7 @@ func TestValidateRejectsMalformedRequests(t *testing.T) {
 		{"no producer ID", partition.AcksAll, 0, build(false, false), partition.Malformed},
 		{"transactional", partition.AcksAll, 0, build(true, true), partition.Malformed},
 	} {
-		req := partition.ProduceIfRequest{ExpectedEnd: c.end, ProduceRequest: partition.ProduceRequest{Acks: c.acks}}
+		req := partition.ProduceIfRequest{ExpectedEnd: c.end, Acks: c.acks}
 		require.Equal(t, c.want, Validate(req, c.batch), c.name)
 	}
 }

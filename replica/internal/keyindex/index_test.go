@@ -413,7 +413,7 @@ func TestCallsFailAfterCloseOrCancellation(t *testing.T) {
 func TestStoredRunIsRead(t *testing.T) {
 	r := newReplica(t, 100, largeSegments)
 	r.write(put("a", "1"), tombstone("b"))
-	name := (&run{checkpoint: checkpoint{end: 2}}).name()
+	name := (&run{end: 2}).name()
 	stored, err := os.ReadFile(filepath.Join("testdata", "version-21", name))
 	require.NoError(t, err)
 	require.NoError(t, r.disk.MkdirAll(testIndexDir))
@@ -427,7 +427,7 @@ func TestStoredRunIsRead(t *testing.T) {
 
 // Whatever a file with valid checksums has, reading it must end without a panic.
 func FuzzRunFile(f *testing.F) {
-	f.Add(append((&run{checkpoint: checkpoint{end: 1}, homes: 1, blocks: 1}).encodeHeader(), make([]byte, blockSize)...))
+	f.Add(append((&run{end: 1, homes: 1, blocks: 1}).encodeHeader(), make([]byte, blockSize)...))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		data = append(data, make([]byte, blockSize-len(data)%blockSize)...)[:max(len(data)/blockSize, 1)*blockSize]
 		sealBlock(0, 0, data)

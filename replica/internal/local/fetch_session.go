@@ -104,10 +104,8 @@ func (s *SessionState) watch(n replica.FetchNumber, part *Part, req replica.Fetc
 	m.sessionPartition = sessionPartition{replica: part.Replica, request: req}
 	m.Delayed = Delayed{
 		Waker: s, Role: part.Role, fetchSessionPartition: &m.sessionPartition,
-		Delayed: replica.Delayed{
-			Follower: s.follower, Number: n, High: req.HighWatermark, End: req.Fetch, Cold: !deferHighWatermark, Start: req.Start,
-			Uncommitted: part.Uncommitted,
-		},
+		Follower: s.follower, Number: n, High: req.HighWatermark, End: req.Fetch, Cold: !deferHighWatermark, Start: req.Start,
+		Uncommitted: part.Uncommitted,
 	}
 	if !s.addEntry(e) {
 		return

@@ -3,6 +3,7 @@ package replicatest
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -296,12 +297,12 @@ func (o *invariantChecker) checkAck(c *simReplica, first, end log.Offset) {
 		holders += boolToInt(m != nil && holds(m) || slices.ContainsFunc(at.lostReplicaModels[c.ID], func(m *replicaModel) bool { return m.leaderMayStillCountAcks(c) && holds(m) }))
 	}
 	if holders < o.metadata.MinISR(c.ID) {
-		held := ""
+		var held strings.Builder
 		for _, b := range st.Replicas {
 			if m := o.w.broker(b).replicaModels[c.ID]; m != nil {
-				held += fmt.Sprintf("; broker %d to %d, flushed %d, alike to %d", b, m.logEnd(), m.flushedOffset, m.committedPrefixEnd())
+				fmt.Fprintf(&held, "; broker %d to %d, flushed %d, alike to %d", b, m.logEnd(), m.flushedOffset, m.committedPrefixEnd())
 			}
 		}
-		o.w.reportViolation("I9", "broker %d acknowledges %s from %d to %d; %d copies hold it%s", c.p.id, p.name, first, end, holders, held)
+		o.w.reportViolation("I9", "broker %d acknowledges %s from %d to %d; %d copies hold it%s", c.p.id, p.name, first, end, holders, held.String())
 	}
 }

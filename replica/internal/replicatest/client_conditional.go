@@ -86,8 +86,8 @@ func (c *conditionalWriter) sendAttempt(b *conditionalBatch) {
 		return
 	}
 	req := partition.ProduceIfRequest{
-		ExpectedEnd:    *b.expectedEnd,
-		ProduceRequest: partition.ProduceRequest{ID: b.id, Epoch: epoch, Acks: b.acks, TimeoutMs: 500},
+		ExpectedEnd: *b.expectedEnd,
+		ID:          b.id, Epoch: epoch, Acks: b.acks, TimeoutMs: 500,
 	}
 	if c.rng.IntN(8) == 0 {
 		req.TimeoutMs = 2 // often expires before the commit

@@ -116,7 +116,7 @@ type pendingFetch struct {
 }
 
 func (p *brokerProcess) newPendingFetch(timeout time.Duration, s replica.Serving) *pendingFetch {
-	return &pendingFetch{p: p, maxWait: timeout, Request: local.Request{Serving: s}}
+	return &pendingFetch{p: p, maxWait: timeout, Serving: s}
 }
 
 // completeOrDelay collects the available records, and delays the request if they are not enough.

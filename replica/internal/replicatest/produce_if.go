@@ -21,7 +21,7 @@ type produceIfCall struct {
 }
 
 func (x *produceIfCall) fail(code partition.Code) {
-	x.respond(partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: code}})
+	x.respond(partition.ProduceIfResponse{Code: code})
 }
 
 func (x *produceIfCall) serve() {

@@ -83,8 +83,8 @@ func (l *transactionWorkload) start() {
 		for i := range clients {
 			n := 100 + len(l.transactors)
 			t := &transactor{
-				client: client{w: l.w, id: n, rng: rand.New(rand.NewPCG(l.w.opt.Seed, uint64(100+n))), idempotent: true},
-				name:   name, rival: i > 0, mayBeFenced: clients > 1, protocol: min(transactionProtocol(l.rng.IntN(4)), samsaV2),
+				w: l.w, id: n, rng: rand.New(rand.NewPCG(l.w.opt.Seed, uint64(100+n))), idempotent: true,
+				name: name, rival: i > 0, mayBeFenced: clients > 1, protocol: min(transactionProtocol(l.rng.IntN(4)), samsaV2),
 				timeout: []time.Duration{150, 1000, 3000}[l.rng.IntN(3)] * time.Millisecond,
 			}
 			l.transactors = append(l.transactors, t)

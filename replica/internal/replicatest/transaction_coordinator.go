@@ -124,7 +124,7 @@ func (t *coordinatorTerm) schedule(after time.Duration, label string, do func())
 func (t *coordinatorTerm) load() {
 	w := t.c.p.w
 	loaded := coordinator.NewTransactions(t.sequencer, coordinator.TransactionConfig{
-		Config:       txn.Config{NewProducerID: w.transactions.newProducerID, LastEpoch: w.transactions.lastEpoch},
+		NewProducerID: w.transactions.newProducerID, LastEpoch: w.transactions.lastEpoch,
 		FirstVersion: w.lastEventSeq << 32,
 		ScheduleTick: t.scheduleTick,
 		OnForcedAbort: func(info txn.Info, reason string) {

@@ -53,8 +53,8 @@ func (l *transactionWorkload) runMarkerOutage() bool {
 	}
 	rng := rand.New(rand.NewPCG(w.opt.Seed, 100+id))
 	t := &transactor{
-		client: client{w: w, id: id, rng: rng, idempotent: true, streams: make(map[partition.ID]*producerStream)},
-		name:   "audits", protocol: samsaV2, timeout: time.Minute, owner: randomUUID(rng),
+		w: w, id: id, rng: rng, idempotent: true, streams: make(map[partition.ID]*producerStream),
+		name: "audits", protocol: samsaV2, timeout: time.Minute, owner: randomUUID(rng),
 		mayBeFenced: true, // by a late copy of its Init
 	}
 	o := &markerOutage{transactor: t, healthy: ids[1], ending: ending(rng.IntN(3)), until: w.now + convergenceTimeout}

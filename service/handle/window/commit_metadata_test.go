@@ -65,7 +65,7 @@ func TestCheckpointIsInvisibleToEarlierRelease(t *testing.T) {
 	s := handlercommit.State{NextOffset: 900, CommittedAt: now, Unfinished: []handlercommit.Record{{Offset: 700}, {Offset: 750}}}
 	want, err := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(s.Encode(700), "h1"))
 	require.NoError(t, err)
-	s.Checkpoint = &handlercommit.Checkpoint{Log: 1, Owner: math.MaxUint64, Replayed: 3, StoredBefore: 701, Summary: handlercommit.Summary{Waiting: 1, Scheduled: 2, NextDue: 1e9}}
+	s.Checkpoint = &handlercommit.Checkpoint{Log: 1, Owner: math.MaxUint64, Replayed: 3, StoredBefore: 701, Waiting: 1, Scheduled: 2, NextDue: 1e9}
 	got, err := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(s.Encode(700), "h1"))
 	require.NoError(t, err)
 	require.Equal(t, want, got)

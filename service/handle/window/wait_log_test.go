@@ -16,7 +16,7 @@ func windowWithJobs(first, end samsa.Offset) *Window {
 	budget := backlog.NewBudget()
 	index := backlog.NewReplay(0, backlog.Takeover{}, budget).Index(backlog.Checkpoint{}, backlog.Policy{}, budget)
 	for at := first; at < end; at++ {
-		index.PushBack(index.Add(now.UnixMilli(), at, &backlog.Payload{ID: backlog.ID{Source: at}}))
+		index.PushBack(index.Add(now.UnixMilli(), at, &backlog.Payload{Source: at}))
 	}
 	w := New(samsa.Position{Offset: end}, 3)
 	w.Attach(index, [16]byte{})

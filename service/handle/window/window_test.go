@@ -18,7 +18,7 @@ func newWindow() *Window { return New(samsa.Position{Offset: -1}, 3) }
 // addRecordsWithKeys adds one record for each space-separated key. The key "-" stands for a nil
 // key.
 func addRecordsWithKeys(w *Window, keys string) {
-	for _, key := range strings.Fields(keys) {
+	for key := range strings.FieldsSeq(keys) {
 		rec := samsa.Record{Offset: max(w.nextOffset, 0), Key: []byte(key)}
 		if key == "-" {
 			rec.Key = nil

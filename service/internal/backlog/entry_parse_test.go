@@ -15,7 +15,7 @@ func TestErrorOnlyExtendsStateEntry(t *testing.T) {
 		e, err := ParseEntry(9, rec.Key, rec.Value, rec.Headers)
 		require.NoError(t, err)
 		require.Equal(t, text, string(e.Error))
-		require.Equal(t, Entry{Kind: Updated, At: 5, Payload: Payload{ID: id, State: state}, Error: e.Error}, e)
+		require.Equal(t, Entry{Kind: Updated, At: 5, ID: id, State: state, Error: e.Error}, e)
 	}
 	require.Len(t, WithError(id.StateEntry(5, state), strings.Repeat("€", 1000)).Value, 4+399)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 var examplePayload = Payload{
-	ID: ID{Owner: 7, Source: 300}, State: State{Attempts: 2, RetryAt: 5000}, TopicID: [16]byte{15: 1}, Due: 4000,
+	Owner: 7, Source: 300, Attempts: 2, RetryAt: 5000, TopicID: [16]byte{15: 1}, Due: 4000,
 	Record: samsa.Record{
 		Offset: 300, Epoch: 3, Time: time.UnixMilli(1000), Key: []byte{}, Headers: []samsa.Header{{Key: "a", Value: []byte("b")}, {Key: "nil"}},
 	},

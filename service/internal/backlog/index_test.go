@@ -49,8 +49,8 @@ func TestIndexHoldsKeyUntilItsLastJobIsClaimed(t *testing.T) {
 
 func TestIndexSummaryHasLatestRetry(t *testing.T) {
 	x := newRationedIndex(-1)
-	addJobs(x, 1, Payload{State: State{RetryAt: 5000}})
-	j := x.Add(0, 1, &Payload{ID: ID{Source: 1}, State: State{RetryAt: 3000}})
+	addJobs(x, 1, Payload{RetryAt: 5000})
+	j := x.Add(0, 1, &Payload{Source: 1, RetryAt: 3000})
 	require.EqualValues(t, 5, x.Checkpoint().LastRetryAt)
 	x.Update(j, ID{}, State{RetryAt: 4000})
 	require.EqualValues(t, 5, x.Checkpoint().LastRetryAt)
@@ -78,7 +78,7 @@ func TestIndexRefundsTokenUnlessLastAttemptFails(t *testing.T) {
 		"succeeded": {func(x *Index, j *Job) { x.Finish(nil, j, ID{}, true) }, 0}, // a negative time would not parse
 	} {
 		x := newRationedIndex(2)
-		addJobs(x, 1, Payload{State: State{Attempts: 1}})
+		addJobs(x, 1, Payload{Attempts: 1})
 		j := x.Plan(0, 1, 0)[0]
 		x.Claim(j)
 		tc.end(x, j)

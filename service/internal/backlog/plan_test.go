@@ -72,7 +72,7 @@ func TestPlanRationsOnlyLastAttemptsThatAreRetries(t *testing.T) {
 
 func TestPlanTakesNoMoreTokensThanItReturnsJobs(t *testing.T) {
 	x := newRationedIndex(2)
-	addJobs(x, lastAttemptBurst+3, Payload{State: State{Attempts: 1}})
+	addJobs(x, lastAttemptBurst+3, Payload{Attempts: 1})
 	require.Len(t, x.Plan(0, lastAttemptBurst+3, 0), lastAttemptBurst)
 	require.Len(t, x.Plan(10_000, 2, 0), 2)
 	require.EqualValues(t, lastAttemptBurst+2, x.Checkpoint().RationFullAt)

@@ -79,7 +79,7 @@ func TestScanFindsOnlyValidJobsThatPrecedeIt(t *testing.T) {
 		x.Add(0, 12, &Payload{Due: 10})
 		x.Add(0, 11, &Payload{Due: 10})
 		scan := x.BeginScan()
-		e := (&Payload{ID: ID{Owner: tc.owner}, Due: 10}).Entry()
+		e := (&Payload{Owner: tc.owner, Due: 10}).Entry()
 		require.NoError(t, scan.Apply(tc.at, e.Key, e.Value, nil))
 		require.Equal(t, tc.found, !scan.Empty(), name)
 	}

@@ -11,7 +11,7 @@ import (
 // addRefused adds n jobs without a key, whose retries are due at once.
 func addRefused(x *Index, n int, s Shortage) {
 	for range n {
-		j := x.Add(1, x.end, &Payload{ID: ID{1, x.end}, State: State{RetryAt: 1}})
+		j := x.Add(1, x.end, &Payload{ID: ID{1, x.end}, RetryAt: 1})
 		SetShortage(x, j, s)
 		x.PushBack(j)
 	}

@@ -16,7 +16,7 @@ func TestIndexWatchesOnlyUnfinishedJobsOfItsReplay(t *testing.T) {
 		if source != unwatched {
 			WatchSource(r, source)
 		}
-		p := Payload{ID: ID{Owner: 1, Source: source}, Due: 1000}
+		p := Payload{Owner: 1, Source: source, Due: 1000}
 		entry := p.Entry()
 		require.NoError(t, r.Apply(source, entry.Key, entry.Value, entry.Headers))
 	}

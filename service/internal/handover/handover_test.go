@@ -296,7 +296,7 @@ func TestStoredPauseKeepsTheProgressInTheRequeueTopic(t *testing.T) {
 		withGuard(t, func(t *testing.T, f *guardFixture) {
 			f.create("billing.again")
 			f.commit("billing", 1)
-			pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "billing.again"}, Offset: c.offset, Metadata: c.metadata}
+			pos := samsa.Position{Topic: "billing.again", Offset: c.offset, Metadata: c.metadata}
 			require.NoError(t, f.Client.Group("billing").Commit(t.Context(), pos))
 			f.StorePause(t.Context(), errNotOwner)
 			commits, err := rename.StableCommits(t.Context(), f.Client, "billing", pos.Topic)

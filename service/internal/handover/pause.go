@@ -54,6 +54,6 @@ func (g *Guard) storePause(ctx context.Context, report string) error {
 		return nil
 	}
 	d.Pause = report
-	pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: requeue}, Offset: stored.Offset, Epoch: stored.Epoch, Metadata: d.Encode()}
+	pos := samsa.Position{Topic: requeue, Offset: stored.Offset, Epoch: stored.Epoch, Metadata: d.Encode()}
 	return g.Client.Group(g.Group).Commit(ctx, pos)
 }

@@ -115,7 +115,7 @@ func TestPlanCoversEveryPartition(t *testing.T) {
 			}
 		}
 	}
-	for _, n := range strings.Split("0123456789", "") {
+	for n := range strings.SplitSeq("0123456789", "") {
 		add("owned"+n, live(5, 1), retired(5))
 		add("moved"+n, nil, live(5, 1))
 		add("lost"+n, retired(5), nil)

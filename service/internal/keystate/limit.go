@@ -79,7 +79,7 @@ func CheckTableFits(ctx context.Context, client *samsa.Client, state string) err
 }
 
 func checkKeyCount(ctx context.Context, client *samsa.Client, state string, maxKeys int64) (err error) {
-	b := &Binding{Names: Names{State: state}, router: unexported.Router(client)}
+	b := &Binding{State: state, router: unexported.Router(client)}
 	if b.state, err = b.router.Find(ctx, state); err != nil || !b.router.Keys().HasIndex() || !b.state.Config.Compact {
 		return err
 	}

@@ -93,7 +93,7 @@ func TestDefaultLimitWithIndexAppliesOnlyToAStateWithATable(t *testing.T) {
 	newLimit := func(state string, keys int64, maxKeys int) *Limit {
 		cache := NewCache(noValues)
 		t.Cleanup(cache.newIndexedStore(0, keys).Close)
-		l := (&Binding{Names: Names{State: state}, Partitions: 1, Indexed: true, client: client}).NewLimit(cache, maxKeys)
+		l := (&Binding{State: state, Partitions: 1, Indexed: true, client: client}).NewLimit(cache, maxKeys)
 		t.Cleanup(l.Register(func() {}, func() {}))
 		return l
 	}

@@ -100,11 +100,11 @@ func (b *Binding) checkGroup(ctx context.Context) error {
 	}
 	commits := make([]samsa.Position, len(b.input.Partitions))
 	for p := range commits {
-		commits[p] = samsa.Position{TopicPartition: samsa.TopicPartition{Topic: b.Input, Partition: samsa.PartitionID(p)}, Offset: -1}
+		commits[p] = samsa.Position{Topic: b.Input, Partition: samsa.PartitionID(p), Offset: -1}
 	}
 	for _, c := range info.Commits {
 		t, _ := b.router.View.TopicByID(c.ID.Topic)
-		pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: t.Config.Name, Partition: c.ID.Partition}, Offset: c.Commit.Offset, Metadata: c.Commit.Metadata}
+		pos := samsa.Position{Topic: t.Config.Name, Partition: c.ID.Partition, Offset: c.Commit.Offset, Metadata: c.Commit.Metadata}
 		switch {
 		case c.ID.Topic == b.input.ID && int(pos.Partition) < len(b.input.Partitions):
 			commits[pos.Partition] = pos

@@ -9,10 +9,10 @@ import (
 )
 
 func TestCheckCommitsNeedsAnOffsetInEachMarkedPartitionOfTheInput(t *testing.T) {
-	b := &Binding{Names: Names{Group: "mail", Input: "orders", State: "totals"}}
+	b := &Binding{Group: "mail", Input: "orders", State: "totals"}
 	marks := []mark{b.markOf(0), b.markOf(1)}
 	at := func(topic string, p samsa.PartitionID, offset samsa.Offset) samsa.Position {
-		return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: p}, Offset: offset}
+		return samsa.Position{Topic: topic, Partition: p, Offset: offset}
 	}
 	require.NoError(t, b.checkCommits(t.Context(), marks, []samsa.Position{at("orders", 0, 0), at("orders", 2, -1), at("other", 1, -1)}))
 

@@ -108,7 +108,7 @@ func (r *Reader) bind(ctx context.Context, mustSync bool) (_ *Binding, err error
 			return nil, fmt.Errorf("the cluster was replaced, and the topic has not been restored: %w", err)
 		}
 	}
-	b := &Binding{Names: Names{State: r.state}, Indexed: r.router.Keys().HasIndex(), client: r.client, router: r.router}
+	b := &Binding{State: r.state, Indexed: r.router.Keys().HasIndex(), client: r.client, router: r.router}
 	clusterID := r.router.View.Cluster()
 	if b.state, err = r.router.Find(ctx, r.state); err != nil {
 		return nil, err

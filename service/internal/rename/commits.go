@@ -92,7 +92,7 @@ func StableCommits(ctx context.Context, client *samsa.Client, group string, name
 	}
 	var commits []window.Commit
 	for _, a := range answers {
-		pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topicOf[a.ID], Partition: a.ID.Partition}, Offset: -1}
+		pos := samsa.Position{Topic: topicOf[a.ID], Partition: a.ID.Partition, Offset: -1}
 		if a.Found {
 			pos.Offset = a.Commit.Offset
 			pos.Epoch = a.Commit.Epoch

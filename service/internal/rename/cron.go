@@ -21,7 +21,7 @@ func (h Handlers) continuesSlots(group, source string) bool {
 // copyLastSlot appends the last record of the former job to the handlers' topic, and returns the position
 // there that corresponds to c. It uses the job's transactional ID, which fences a concurrent enqueuer.
 func (h Handlers) copyLastSlot(ctx context.Context, c window.Commit) (samsa.Position, error) {
-	pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topics.CronTopic(h.Group)}, Offset: -1, Epoch: -1}
+	pos := samsa.Position{Topic: topics.CronTopic(h.Group), Offset: -1, Epoch: -1}
 	last, err := lastRecord(ctx, h.Client, c.Topic)
 	if err != nil || last.Offset < 0 {
 		return pos, err

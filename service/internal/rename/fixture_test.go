@@ -41,7 +41,7 @@ func (f *fixture) countReads(r samsa.Request) error {
 }
 
 func at(topic string, offset samsa.Offset) samsa.Position {
-	return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: offset}
+	return samsa.Position{Topic: topic, Offset: offset}
 }
 
 func (f *fixture) commit(group string, positions ...samsa.Position) {

@@ -20,7 +20,7 @@ const (
 )
 
 func pendingMark(group string, pause diagnostics.Report) samsa.Position {
-	return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topics.RequeueTopic(group)}, Epoch: -1, Metadata: markPrefix + pause.Encode()}
+	return samsa.Position{Topic: topics.RequeueTopic(group), Epoch: -1, Metadata: markPrefix + pause.Encode()}
 }
 
 // MarkPending stores why the handlers of a group wait for a move. It fails if the group has members.

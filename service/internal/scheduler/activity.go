@@ -101,7 +101,7 @@ func (a *activity) state(topic string) testhook.HandlerState {
 	defer a.mu.Unlock()
 	state := testhook.HandlerState{Busy: a.busy}
 	if !a.due.IsZero() {
-		state.Waiting = []testhook.WaitingRecord{{Partition: testhook.Partition{Topic: topic}, Offset: -1, Due: a.due}}
+		state.Waiting = []testhook.WaitingRecord{{Topic: topic, Offset: -1, Due: a.due}}
 	}
 	return state
 }

@@ -14,7 +14,7 @@ func TestDiscardFreesValidIDsOnlyForTheOnlyReader(t *testing.T) {
 	longest := strings.Repeat("a", jobtable.MaxIDBytes)
 	for reader, freed := range map[string]string{"billing": longest, "shipping": ""} {
 		withOwner(t, func(t *testing.T, f *ownerFixture) {
-			commit := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: f.topic}, Epoch: -1}
+			commit := samsa.Position{Topic: f.topic, Epoch: -1}
 			require.NoError(t, f.service.client.Group(reader).Commit(t.Context(), commit))
 			var recs []samsa.Record
 			for _, id := range []string{"", longest, longest + "a"} {

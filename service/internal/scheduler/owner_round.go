@@ -206,7 +206,7 @@ func (o *owner) commit(ctx context.Context, r *jobtable.Round) error {
 		recs[i].Time = timestamp
 	}
 	err := o.transact(ctx, recs, samsa.Position{
-		TopicPartition: samsa.TopicPartition{Topic: o.commands}, Offset: o.cursor.Next, Epoch: log.NoEpoch, Metadata: checkpoint.Metadata(),
+		Topic: o.commands, Offset: o.cursor.Next, Epoch: log.NoEpoch, Metadata: checkpoint.Metadata(),
 	})
 	if err != nil {
 		if len(r.Deliveries) > 0 && ctx.Err() == nil {

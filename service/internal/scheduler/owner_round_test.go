@@ -105,11 +105,11 @@ func TestOwnerNeverLowersTheEpochOfItsCursor(t *testing.T) {
 
 func TestOwnerLooksAheadByALimitedNumberOfCommands(t *testing.T) {
 	var o owner
-	pending := jobtable.Entry{Head: jobtable.Head{State: jobtable.Pending}}
+	pending := jobtable.Entry{State: jobtable.Pending}
 	var commands []storedCommand
 	for i, id := range []string{"a", "b"} {
 		require.NoError(t, o.index.Replay(0, samsa.Offset(i), jobtable.KeyOf(id), pending.Encode()))
-		commands = append(commands, storedCommand{Command: jobtable.Command{Op: jobtable.Cancel, ID: id}})
+		commands = append(commands, storedCommand{Op: jobtable.Cancel, ID: id})
 	}
 	require.Equal(t, []samsa.Offset{0}, o.offsetsLoadedBy(commands, 1))
 	require.Equal(t, []samsa.Offset{0, 1}, o.offsetsLoadedBy(commands, 3))

@@ -117,7 +117,7 @@ func (f *fixture) send(topic string, p samsa.PartitionID, n int) {
 }
 
 func at(offset samsa.Offset) samsa.Position {
-	return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: jobs}, Offset: offset, Epoch: -1}
+	return samsa.Position{Topic: jobs, Offset: offset, Epoch: -1}
 }
 
 func (f *fixture) commit(group string, positions ...samsa.Position) {

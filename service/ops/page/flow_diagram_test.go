@@ -11,7 +11,7 @@ import (
 )
 
 func TestFlowDiagramSizesNodesAndConnectsThem(t *testing.T) {
-	topic, group := flowBox{flowNode: flowNode{Topic: new(topicRow)}, Label: "t", Omitted: 3}, flowBox{Label: strings.Repeat("g", 20), Omitted: 2}
+	topic, group := flowBox{Topic: new(topicRow), Label: "t", Omitted: 3}, flowBox{Label: strings.Repeat("g", 20), Omitted: 2}
 	d := newFlowDiagram(flowchart.Graph{Nodes: 2, Edges: []flowchart.Edge{{From: 0, To: 1}, {From: 1, To: 0}}}, []flowBox{topic, group})
 	const read, write = "M83 40C83 57 83 57 83 74L83 80", "M71 80C71 63 71 63 71 46L71 40"
 	topic.Box, topic.Omitted, topic.Paths = flowchart.Box{X: 41, Width: 84, Height: 40}, 1, read+write

@@ -101,7 +101,7 @@ func (c *queryCache[K, V]) useLocked(key K) *queryEntry[V] {
 		}
 		c.removeLocked(oldest)
 	}
-	e := &queryEntry[V]{queryResult: queryResult[V]{err: errPending}, lastUse: time.Now()}
+	e := &queryEntry[V]{err: errPending, lastUse: time.Now()}
 	e.ctx, e.cancel = context.WithCancel(cluster.WithoutRecoveryWait(context.Background()))
 	e.expiry = time.AfterFunc(resultExpiry, func() { c.invalidate(func(k K) bool { return k == key }) })
 	c.entries[key] = e

@@ -31,7 +31,7 @@ func withResetSite(t *testing.T, test func(*testSite)) {
 }
 
 func (s *testSite) commit(offset samsa.Offset) {
-	require.NoError(s, s.client.Group("mail").Commit(s.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}, Offset: offset, Epoch: -1}))
+	require.NoError(s, s.client.Group("mail").Commit(s.Context(), samsa.Position{Topic: "orders", Offset: offset, Epoch: -1}))
 }
 
 func (s *testSite) committed() samsa.Offset {

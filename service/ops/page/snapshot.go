@@ -138,7 +138,7 @@ func (s *snapshot) addGroups(ctx context.Context, previous *snapshot) {
 		return
 	}
 	for _, before := range previous.groups { // an outage must not erase the groups and their samples
-		g := health.Group{GroupInfo: samsa.GroupInfo{Name: before.Name}, Lag: unknown, DeadLetters: unknown, Error: s.GroupsError}
+		g := health.Group{Name: before.Name, Lag: unknown, DeadLetters: unknown, Error: s.GroupsError}
 		s.groups = append(s.groups, groupRow{Group: &g, TotalLag: recordcount.Count{N: unknown}, lag: before.lag.update(s.Time, unknown)})
 	}
 }

@@ -90,7 +90,7 @@ func testEveryMethod(ctx context.Context, t *testing.T, c *samsa.Client) {
 
 	holds("Client.Group", group.Name() == name)
 	holds("Group.Name", group.Name() == name)
-	works("Group.Commit", group.Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: name}, Offset: 2}))
+	works("Group.Commit", group.Commit(ctx, samsa.Position{Topic: name, Offset: 2}))
 	works("Group.Positions", errorOf(group.Positions(ctx, samsa.StartLatest)))
 	works("Group.Reset", group.Reset(ctx, samsa.StartEarliest))
 	works("Client.Groups", errorOf(c.Groups(ctx)))

@@ -405,7 +405,7 @@ func TestCopyReportsKafkaErrors(t *testing.T) {
 
 func TestCopyRefusesTopicOfShareGroup(t *testing.T) {
 	runCopyCase(t, "billing", func(t *testing.T, f *copyFixture) {
-		position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "orders"}, Metadata: "samsa.share.1;;0;"}
+		position := samsa.Position{Topic: "orders", Metadata: "samsa.share.1;;0;"}
 		require.NoError(t, f.from.Group("mail").Commit(t.Context(), position))
 		require.ErrorContains(t, Copy(t.Context(), f.from, f.to, "orders"), `group "mail": it is a share group`)
 	})

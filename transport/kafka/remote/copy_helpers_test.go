@@ -81,7 +81,7 @@ func pollUntilTrue(t *testing.T, done func() bool) {
 }
 
 func positionAt(topic string, p samsa.PartitionID, offset samsa.Offset) samsa.Position {
-	return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: p}, Offset: offset, Epoch: -1}
+	return samsa.Position{Topic: topic, Partition: p, Offset: offset, Epoch: -1}
 }
 
 func storedKey(t *testing.T, client *samsa.Client, topic string, p samsa.PartitionID) samsa.StoredPartition {

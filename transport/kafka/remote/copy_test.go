@@ -34,7 +34,7 @@ func TestCopyPreservesRecordsAndGroupPositions(t *testing.T) {
 	_, err = source.Topic("rides").Partition(0).DeleteBefore(ctx, 10)
 	require.NoError(t, err)
 	at := func(n samsa.PartitionID, offset samsa.Offset) samsa.Position {
-		return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "rides", Partition: n}, Offset: offset, Epoch: -1}
+		return samsa.Position{Topic: "rides", Partition: n, Offset: offset, Epoch: -1}
 	}
 	require.NoError(t, source.Group("pay").Commit(ctx, at(0, 30), at(1, 50)))
 

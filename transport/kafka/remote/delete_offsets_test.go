@@ -12,7 +12,7 @@ import (
 )
 
 func offsetIn(topic string, n samsa.PartitionID, offset samsa.Offset) samsa.Position {
-	return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: n}, Offset: offset, Epoch: -1}
+	return samsa.Position{Topic: topic, Partition: n, Offset: offset, Epoch: -1}
 }
 
 func TestRunningGroupKeepsOnlyOffsetsThatItsPatternsMatch(t *testing.T) {

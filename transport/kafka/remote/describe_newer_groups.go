@@ -28,7 +28,7 @@ func (l *clusterConn) describeNewerGroup(ctx context.Context, name string) (grou
 	if err != nil && l.mayHaveNewerGroup(ctx, name) {
 		return groupDescription{}, err
 	}
-	return groupDescription{DescribeResponse: group.DescribeResponse{Code: partition.UnknownGroup}}, nil
+	return groupDescription{Code: partition.UnknownGroup}, nil
 }
 
 // isOfOtherType reports whether Kafka has no group of the requested type, or has disabled that type.

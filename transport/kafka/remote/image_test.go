@@ -10,8 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func pointerTo[T any](v T) *T { return &v }
-
 func TestKafkaMetadataConvertsToSamsaMetadata(t *testing.T) {
 	ledBy := func(leader int32, isr ...int32) kmsg.MetadataResponseTopicPartition {
 		return kmsg.MetadataResponseTopicPartition{Leader: leader, LeaderEpoch: 7, Replicas: []int32{2, 0, 1}, ISR: isr}
@@ -22,8 +20,8 @@ func TestKafkaMetadataConvertsToSamsaMetadata(t *testing.T) {
 	secret, internal := topic("secret", 8, ledBy(0, 0)), topic("__transaction_state", 9, ledBy(0, 0))
 	secret.ErrorCode, internal.IsInternal = kerr.TopicAuthorizationFailed.Code, true
 	im := buildMetadataImage(&kmsg.MetadataResponse{
-		ClusterID: pointerTo("c"), ControllerID: 1,
-		Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "b", Port: 2}, {NodeID: 0, Host: "::1", Port: 1, Rack: pointerTo("r")}},
+		ClusterID: new("c"), ControllerID: 1,
+		Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "b", Port: 2}, {NodeID: 0, Host: "::1", Port: 1, Rack: new("r")}},
 		Topics:  []kmsg.MetadataResponseTopic{topic("rides", 1, ledBy(2, 2, 0)), topic("Rides", 2, ledBy(1, 0)), topic("fares", 3, ledBy(-1)), secret, internal},
 	}, map[string]map[string]string{"fares": {topicconfig.MinISR: "2", topicconfig.RetentionMs: "9223372036854775807", topicconfig.CleanupPolicy: "compact,delete"}}, []string{"Rides"})
 	require.Equal(t, []partition.Broker{{ID: 1, Epoch: 1, Addr: "[::1]:1", Rack: "r"}, {ID: 2, Epoch: 1, Addr: "b:2"}}, im.Brokers)

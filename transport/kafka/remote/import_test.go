@@ -180,7 +180,7 @@ func (it *importTest) testTransactions() {
 	require.NoError(it, second.EndTransaction(it.ctx, kgo.TryCommit))
 	awaitEnd(6)
 	hidden := append(begin(first, "open"), it.produce(plain, record("behind the open one"))...)
-	require.NoError(it, it.source.Group("transactions-uncommitted").Commit(it.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "transactions"}, Offset: 9}))
+	require.NoError(it, it.source.Group("transactions-uncommitted").Commit(it.ctx, samsa.Position{Topic: "transactions", Offset: 9}))
 
 	it.backUp()
 	require.Regexp(it, `open transaction.* topic=transactions partition=0 from=6 to=9`, it.log.String())
@@ -285,7 +285,7 @@ func (it *importTest) testGroups() {
 	records, err := modern.Poll(it.ctx, 2)
 	require.NoError(it, err)
 	require.NoError(it, modern.Commit(it.ctx, records...))
-	stopped := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "groups"}, Offset: 1, Metadata: strings.Repeat("m", 4096)}
+	stopped := samsa.Position{Topic: "groups", Offset: 1, Metadata: strings.Repeat("m", 4096)}
 	require.NoError(it, it.source.Group("groups/stopped ü").Commit(it.ctx, stopped))
 
 	it.backUp()

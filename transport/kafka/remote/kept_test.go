@@ -261,7 +261,7 @@ func (k *keptTest) addTopic(topic string, wantStart samsa.Offset) {
 }
 
 func (k *keptTest) commit(group, topic string, offset samsa.Offset) {
-	require.NoError(k, k.admin.Group(group).Commit(k.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: offset}))
+	require.NoError(k, k.admin.Group(group).Commit(k.ctx, samsa.Position{Topic: topic, Offset: offset}))
 }
 
 // startMember starts a member that never commits.

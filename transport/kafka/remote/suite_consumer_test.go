@@ -62,7 +62,7 @@ func testCommitMetadataReachesNextConsumer(ctx context.Context, t *testing.T, _ 
 		records, err := consumer.Poll(ctx, 1)
 		require.NoError(t, err)
 		require.NoError(t, consumer.CommitAt(ctx, samsa.Position{TopicPartition: tp, Offset: 3, Epoch: records[0].Epoch, Metadata: "note"}))
-		require.ErrorIs(t, consumer.CommitAt(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "cars"}}), samsa.ErrNotAssigned)
+		require.ErrorIs(t, consumer.CommitAt(ctx, samsa.Position{Topic: "cars"}), samsa.ErrNotAssigned)
 		return records[0]
 	}
 	first := read(samsa.Position{TopicPartition: tp, Offset: -1, Epoch: -1})
@@ -187,7 +187,7 @@ func testEmptyGroupOffsetsCanBeReset(ctx context.Context, t *testing.T, _ []stri
 		require.Equal(t, []samsa.Offset{c.want, c.want}, committed())
 	}
 	position := func(p samsa.PartitionID, offset samsa.Offset) samsa.Position {
-		return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "resets", Partition: p}, Offset: offset, Epoch: -1}
+		return samsa.Position{Topic: "resets", Partition: p, Offset: offset, Epoch: -1}
 	}
 	require.NoError(t, group.Commit(ctx, position(0, 4), position(1, -1)))
 	require.Equal(t, []samsa.Offset{4}, committed(), "-1 deletes a commit")
@@ -304,7 +304,7 @@ func testLagExcludesDeletedRecords(ctx context.Context, t *testing.T, _ []string
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "lag"}))
 	sendValues(ctx, t, client, "lag", "0", "1", "2", "3", "4", "5")
 	group := client.Group("lag")
-	require.NoError(t, group.Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "lag"}, Offset: 1, Epoch: -1}))
+	require.NoError(t, group.Commit(ctx, samsa.Position{Topic: "lag", Offset: 1, Epoch: -1}))
 	for _, at := range []struct{ before, lag samsa.Offset }{{1, 5}, {4, 2}, {6, 0}} {
 		_, err := client.Topic("lag").Partition(0).DeleteBefore(ctx, at.before)
 		require.NoError(t, err)

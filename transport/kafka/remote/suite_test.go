@@ -316,7 +316,7 @@ func testOffsetLookupAndDeletion(ctx context.Context, t *testing.T, _ []string, 
 	// A group whose committed offset points to deleted records resumes at the oldest remaining
 	// record.
 	group := client.Group("behind")
-	require.NoError(t, group.Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "offsets"}, Offset: 0}))
+	require.NoError(t, group.Commit(ctx, samsa.Position{Topic: "offsets", Offset: 0}))
 	c, err := client.NewConsumer(samsa.ConsumerConfig{Group: "behind", Topics: []string{"offsets"}})
 	require.NoError(t, err)
 	records, err := c.Poll(ctx, 1)

@@ -231,8 +231,8 @@ func (x *transactionTest) testReaders() {
 	t, part := x.transactor(x.client, samsa.TransactorConfig{}), x.client.Topic(x.name).Partition(0)
 	require.NoError(x, x.write(t, "committed"))
 	require.NoError(x, x.client.Group(x.name).Commit(x.ctx,
-		samsa.Position{TopicPartition: samsa.TopicPartition{Topic: x.name}, Offset: 1},
-		samsa.Position{TopicPartition: samsa.TopicPartition{Topic: x.name, Partition: 1}, Offset: 1}))
+		samsa.Position{Topic: x.name, Offset: 1},
+		samsa.Position{Topic: x.name, Partition: 1, Offset: 1}))
 	require.Zero(x, x.lag(), "a marker is no lag")
 	require.Equal(x, errRollback, x.write(t, "aborted", rollBack))
 	require.Zero(x, x.lag(), "nor is an aborted record")
@@ -273,7 +273,7 @@ func (x *transactionTest) testTimeout() {
 	consumer := x.consumer(x.client)
 	late := func(tx *samsa.Tx) error { return x.store(tx, "late") }
 	commitOffset := func(tx *samsa.Tx) error {
-		return tx.CommitAt(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: x.input}, Offset: 1})
+		return tx.CommitAt(samsa.Position{Topic: x.input, Offset: 1})
 	}
 	require.NoError(x, errorOf(consumer.Poll(x.ctx, 1)))
 	var want []string
@@ -404,7 +404,7 @@ func (x *transactionTest) testPendingOffsets() {
 		require.ErrorIs(x, errorOf(second.Poll(short, 1)), context.DeadlineExceeded, "the next member waits")
 		return send()
 	})
-	require.NoError(x, client.Group(x.name).Commit(x.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: x.input}}))
+	require.NoError(x, client.Group(x.name).Commit(x.ctx, samsa.Position{Topic: x.input}))
 	first = x.consumer(client)
 	t := x.transactor(client, samsa.TransactorConfig{Consumer: first, Producer: samsa.ProducerConfig{DeliveryTimeout: time.Minute}})
 	require.NoError(x, errorOf(first.Poll(x.ctx, 1)))
@@ -563,7 +563,7 @@ func (x *transactionTest) testCopy() {
 		require.Equal(x, errRollback, x.write(t, "b", rollBack))
 		require.NoError(x, x.write(t, "c"))
 		require.Equal(x, errRollback, x.write(t, "d", rollBack))
-		require.NoError(x, c.Group(x.name).Commit(x.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: x.name}, Offset: 1}))
+		require.NoError(x, c.Group(x.name).Commit(x.ctx, samsa.Position{Topic: x.name, Offset: 1}))
 	}
 	check := func(from, to *samsa.Client) {
 		require.NoError(x, Copy(x.ctx, from, to, x.name, x.name))

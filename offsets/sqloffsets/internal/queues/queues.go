@@ -88,9 +88,9 @@ func list(ctx context.Context, db *sql.DB) (all []queue, err error) {
 			return all, err
 		}
 		label = next.String
-		if slash := strings.LastIndexByte(label, '/'); slash >= 0 { // kept rows, or a plan
-			if len(label[slash+1:]) == len(maxBatch) {
-				label = max(label, label[:slash+1]+maxBatch)
+		if prefix, batch, ok := strings.CutLast(label, "/"); ok { // kept rows, or a plan
+			if len(batch) == len(maxBatch) {
+				label = max(label, prefix+"/"+maxBatch)
 			}
 			continue
 		}

@@ -23,14 +23,14 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 func examplePoints() (full, next *Point) {
 	orders, prices := partition.UUID{1}, partition.UUID{2}
 	full = &Point{
-		Header:         Header{Archive: partition.UUID{3}, Cluster: partition.UUID{4}, Brokers: 3, Writer: 5, Time: time.UnixMilli(1_800_000_000_000), Adoption: true},
+		Archive: partition.UUID{3}, Cluster: partition.UUID{4}, Brokers: 3, Writer: 5, Time: time.UnixMilli(1_800_000_000_000), Adoption: true,
 		FormerClusters: []partition.UUID{{6}},
 		Topics: []Topic{
 			{
 				ID: orders, KafkaConfigs: "retention.ms=1", FormerlyCompacted: true,
 				Config: partition.TopicConfig{Name: "orders", Partitions: 2, KeyHash: partition.Murmur2, SegmentAge: time.Hour, LogAppendTime: true}.WithDefaults(3, false).WithoutChoices(),
 				Partitions: []Partition{{}, {
-					Bounds: Bounds{Start: 7, End: 30, Highest: 31, Removed: 8, Tail: Tail{First: 25, Next: 30, Checksum: 9, Epoch: 10}},
+					Start: 7, End: 30, Highest: 31, Removed: 8, Tail: Tail{First: 25, Next: 30, Checksum: 9, Epoch: 10},
 					Extents: []Extent{
 						{First: 7, Next: 20, Object: ObjectID{11, 12}, At: 13, Size: 140, Records: 13, Checksum: 15},
 						{First: 20, Next: 30, Object: ObjectID{16, 17}, Size: 180, Records: 10, Checksum: 19},

@@ -94,7 +94,7 @@ func (p *Partition) DropUnstable() []Extent {
 
 // Reset drops all records, so that the log is copied again from start.
 func (p *Partition) Reset(start log.Offset) {
-	*p = Partition{Bounds: Bounds{Start: start, End: start, Highest: max(p.Highest, start)}}
+	*p = Partition{Start: start, End: start, Highest: max(p.Highest, start)}
 }
 
 // DeleteBefore raises the log start offset, and drops the extents below it.

@@ -11,7 +11,7 @@ import (
 
 func twoExtentPartition() Partition {
 	return Partition{
-		Bounds:  Bounds{Start: 10, End: 30, Highest: 40, Tail: Tail{First: 25, Next: 30}},
+		Start: 10, End: 30, Highest: 40, Tail: Tail{First: 25, Next: 30},
 		Extents: []Extent{{First: 10, Next: 20}, {First: 20, Next: 30}},
 	}
 }
@@ -40,7 +40,7 @@ func TestPartitionResetKeepsTheHighestOffset(t *testing.T) {
 	for start, highest := range map[log.Offset]log.Offset{5: 40, 50: 50} {
 		p := twoExtentPartition()
 		p.Reset(start)
-		require.Equal(t, Partition{Bounds: Bounds{Start: start, End: start, Highest: highest}}, p)
+		require.Equal(t, Partition{Start: start, End: start, Highest: highest}, p)
 	}
 }
 

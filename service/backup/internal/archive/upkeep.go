@@ -38,7 +38,7 @@ func (p *Partition) Rewrites(chosen func(Extent) bool, merge bool) []Rewrite {
 			continue
 		}
 		if previous != i-1 || all[len(all)-1].Bytes >= maxRewriteBytes {
-			all = append(all, Rewrite{Range: Range{First: max(e.First, p.Start)}})
+			all = append(all, Rewrite{First: max(e.First, p.Start)})
 		}
 		last := &all[len(all)-1]
 		last.Next, last.Bytes, previous = e.Next, last.Bytes+int64(e.Size), i

@@ -40,7 +40,7 @@ func TestMergingBoundsExtentsAndRewrittenBytes(t *testing.T) {
 }
 
 func TestRewritesJoinChosenNeighborsUpToLimit(t *testing.T) {
-	p := Partition{Bounds: Bounds{Start: 5}}
+	p := Partition{Start: 5}
 	for i := range log.Offset(7) {
 		p.Extents = append(p.Extents, Extent{First: 10 * i, Next: 10*i + 8, Size: maxRewriteBytes / 2})
 	}
@@ -120,7 +120,7 @@ func TestWastefulObjects(t *testing.T) {
 	whole, shared, trimmed := ObjectID{Nonce: 1}, ObjectID{Nonce: 2}, ObjectID{Nonce: 3}
 	p := Point{Topics: []Topic{{Partitions: []Partition{
 		{Extents: []Extent{{Next: 1, Object: whole, Size: 60}, {First: 1, Next: 2, Object: shared, Size: 60}}},
-		{Bounds: Bounds{Start: 3}, Extents: []Extent{{Next: 5, Object: trimmed, Size: 100}, {First: 5, Next: 6, Object: whole, Size: 40}}},
+		{Start: 3, Extents: []Extent{{Next: 5, Object: trimmed, Size: 100}, {First: 5, Next: 6, Object: whole, Size: 40}}},
 	}}}}
 	require.Equal(t, map[ObjectID]bool{shared: true, trimmed: true}, p.WastefulObjects(map[ObjectID]int64{whole: 100, shared: 100, trimmed: 100}))
 }

@@ -143,7 +143,7 @@ func (w *world) transfer() {
 	}
 	w.change(func(next *state) {
 		next.commit = l.end
-		w.must(w.client.Group(bankGroup).Commit(w.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: transfersTopic}, Offset: l.end, Epoch: -1}))
+		w.must(w.client.Group(bankGroup).Commit(w.ctx, samsa.Position{Topic: transfersTopic, Offset: l.end, Epoch: -1}))
 	})
 }
 

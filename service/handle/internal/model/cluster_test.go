@@ -76,7 +76,7 @@ func withClusterOf(t *testing.T, brokers topology, partitions int, test func(*cl
 			if brokers.unindexed {
 				statetest.WriteUnindexedBroker(t, files, "samsa")
 			}
-			c.machines = append(c.machines, &machine{Voter: samsa.Voter{ID: id + 1, Addr: fmt.Sprint("broker-", id+1)}, disk: logtest.NewDisk(files)})
+			c.machines = append(c.machines, &machine{ID: id + 1, Addr: fmt.Sprint("broker-", id+1), disk: logtest.NewDisk(files)})
 		}
 		for _, m := range c.machines {
 			c.open(m)

@@ -246,7 +246,7 @@ func TestUnreportedEndFreesIDWithinItsWindow(t *testing.T) {
 	for name, pass := range map[string]func(*claimFixture){
 		"a build without the declaration": func(f *claimFixture) { f.handle("commit", plainActions) },
 		"a reset": func(f *claimFixture) {
-			f.NoError(f.client.Group("commit").Commit(f.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "actions"}, Offset: 4, Epoch: -1}))
+			f.NoError(f.client.Group("commit").Commit(f.ctx, samsa.Position{Topic: "actions", Offset: 4, Epoch: -1}))
 		},
 		"retention": func(f *claimFixture) {
 			_, err := f.client.Topic("actions").Partition(0).DeleteBefore(f.ctx, 4)
@@ -286,7 +286,7 @@ func TestUnreportedEndFreesIDWithinItsWindow(t *testing.T) {
 func TestIDStaysInUseIfTheCommitCannotBeTrusted(t *testing.T) {
 	for name, spoil := range map[string]func(*claimFixture){
 		"it is beyond the end": func(f *claimFixture) {
-			f.NoError(f.client.Group("commit").Commit(f.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "actions"}, Offset: 3, Epoch: -1}))
+			f.NoError(f.client.Group("commit").Commit(f.ctx, samsa.Position{Topic: "actions", Offset: 3, Epoch: -1}))
 		},
 		"its wait topic is gone": func(f *claimFixture) { f.NoError(f.client.DeleteTopic(f.ctx, topics.WaitTopic("commit", "actions"))) },
 	} {
@@ -322,7 +322,7 @@ func TestIDStaysInUseBehindACommitFromBeforeALoss(t *testing.T) {
 		commit := func() {
 			info, err = f.client.Topic("actions").Partition(0).Info(f.ctx)
 			f.NoError(err)
-			f.NoError(f.client.Group("commit").Commit(f.ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "actions"}, Offset: info.End, Epoch: info.Epoch}))
+			f.NoError(f.client.Group("commit").Commit(f.ctx, samsa.Position{Topic: "actions", Offset: info.End, Epoch: info.Epoch}))
 		}
 		commit()
 		f.NoError(c.Kill(info.Leader))

@@ -22,8 +22,8 @@ func TestSummarizeSkipsCommitsWithoutASummary(t *testing.T) {
 		f.NoError(f.client.Group(group).Delete(f.ctx))
 		f.NoError(f.client.CreateTopic(f.ctx, samsa.TopicConfig{Name: "other", Partitions: 2}))
 		f.NoError(f.client.Group(group).Commit(f.ctx,
-			samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "other"}},
-			samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "other", Partition: 1}, Metadata: jobtable.Summary{Pending: 7}.Metadata()},
+			samsa.Position{Topic: "other"},
+			samsa.Position{Topic: "other", Partition: 1, Metadata: jobtable.Summary{Pending: 7}.Metadata()},
 		))
 		f.Equal(7, f.count())
 	})

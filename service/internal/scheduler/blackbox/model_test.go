@@ -134,7 +134,7 @@ func (m *model) injectFault(rng *rand.Rand) {
 			}
 		}
 	default:
-		unexported.Router(c.Client()).TestHooks().Arm(testhook.Fault{Target: testhook.Target{Transaction: true}, Unknown: true, Stored: rng.IntN(2) == 0})
+		unexported.Router(c.Client()).TestHooks().Arm(testhook.Fault{Transaction: true, Unknown: true, Stored: rng.IntN(2) == 0})
 	}
 }
 

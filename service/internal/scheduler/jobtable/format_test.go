@@ -12,9 +12,9 @@ import (
 var (
 	samplePayload    = Payload{Key: []byte{}, Value: []byte("tea"), Headers: []log.Header{{Key: "null"}, {Key: "h", Value: []byte("v")}}}
 	sampleCommand    = Command{Op: Replace, Token: 7, ID: "order-1", Due: 1e12, Immediate: true, Window: 3600000, Payload: samplePayload}
-	sampleEntry      = Entry{Head: Head{State: Pending, At: 1e12, Sequence: 3, Window: 3600000, Failures: 2}, ID: "order-1", Error: "too large", Payload: samplePayload}
+	sampleEntry      = Entry{State: Pending, At: 1e12, Sequence: 3, Window: 3600000, Failures: 2, ID: "order-1", Error: "too large", Payload: samplePayload}
 	sampleCheckpoint = Checkpoint{
-		Summary:    Summary{Time: 1e12, IDs: 5, Pending: 4, Failed: 1, FirstDue: 2e12, Paused: "denied"},
+		Time: 1e12, IDs: 5, Pending: 4, Failed: 1, FirstDue: 2e12, Paused: "denied",
 		Commands:   Cursor{Topic: [16]byte{1, 15: 2}, Next: 9, Epoch: 6, Last: 8},
 		RoundStart: 400, Upcoming: []log.Offset{3, 300}, Results: []Result{{7, Refused, "denied"}},
 	}

@@ -198,7 +198,7 @@ func (r *Round) respond(c Command, result Result) {
 // start begins a job. It refuses only a sender that waits, because any other would never learn of it.
 func (r *Round) start(key Key, c Command) (Result, error) {
 	waits := c.Token != 0
-	e := Entry{Head: Head{Window: c.Window}, ID: c.ID, Payload: c.Payload, Follows: c.Follows}
+	e := Entry{Window: c.Window, ID: c.ID, Payload: c.Payload, Follows: c.Follows}
 	if waits {
 		if result := r.admit(key); result.Outcome == Full {
 			return result, nil
@@ -308,7 +308,7 @@ func (r *Round) Checkpoint() Checkpoint {
 	}
 	firstDue, _ := x.FirstDue()
 	return Checkpoint{
-		Summary:  Summary{Time: r.Now, IDs: int64(len(x.items)), Pending: int64(len(x.pending)), Failed: x.failed, FirstDue: firstDue, Paused: truncateError(r.Paused)},
+		Time: r.Now, IDs: int64(len(x.items)), Pending: int64(len(x.pending)), Failed: x.failed, FirstDue: firstDue, Paused: truncateError(r.Paused),
 		Upcoming: x.Upcoming(MaxUpcoming), Results: r.results, Target: r.Target, Statuses: statuses,
 	}
 }
@@ -332,7 +332,7 @@ func (r *Round) schedule(key Key, e Entry, due int64) {
 }
 
 func (r *Round) finish(key Key, e Entry, state State) {
-	finished := Entry{Head: Head{State: state, At: min(r.Now+e.Window, MaxTime), Window: e.Window}}
+	finished := Entry{State: state, At: min(r.Now+e.Window, MaxTime), Window: e.Window}
 	switch claim, ok := ClaimOf(e.Payload.Headers); {
 	case ok && state == Delivered:
 		finished.Status, finished.Claim = StatusQueued, claim

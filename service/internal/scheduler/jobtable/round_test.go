@@ -158,7 +158,7 @@ func TestTargetInvalidatesIDsOnlyForARecreatedTopic(t *testing.T) {
 
 func TestIndexShortensWindowsFromTheFuture(t *testing.T) {
 	var x Index
-	require.NoError(t, x.Replay(5, 0, KeyOf("a"), Entry{Head: Head{State: Delivered, At: 1e12, Window: window}}.Encode()))
+	require.NoError(t, x.Replay(5, 0, KeyOf("a"), Entry{State: Delivered, At: 1e12, Window: window}.Encode()))
 	at, _ := x.FirstExpiry()
 	require.EqualValues(t, 5+window, at)
 }
@@ -265,7 +265,7 @@ func TestRoundQueuesAnImmediateJobForAtMostMaxClockSkew(t *testing.T) {
 func TestRoundRetriesARejectedJobWithBackoff(t *testing.T) {
 	for failures, delay := range map[int32]time.Duration{0: time.Minute, 2: 4 * time.Minute, 100: time.Hour} {
 		r := Round{Index: new(Index)}
-		r.deliverOrRetry(KeyOf("a"), Entry{Head: Head{Failures: failures}}, "too large")
+		r.deliverOrRetry(KeyOf("a"), Entry{Failures: failures}, "too large")
 		require.Equal(t, delay.Milliseconds(), r.Checkpoint().FirstDue, failures)
 		require.Equal(t, failures == 0, len(r.Rejected) == 1, "only the first failure is reported")
 	}
@@ -287,7 +287,7 @@ func TestSuccessorKeepsItsPredecessorsTimeInCommandAndEntry(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 7, decoded.Follows)
 
-	entry, err := DecodeEntry(Entry{Head: Head{State: Pending}, Follows: 7}.Encode())
+	entry, err := DecodeEntry(Entry{State: Pending, Follows: 7}.Encode())
 	require.NoError(t, err)
 	require.EqualValues(t, 7, entry.Follows)
 }

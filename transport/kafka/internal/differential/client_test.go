@@ -136,8 +136,7 @@ func start[R kmsg.Response](c *client, label string, version int16, req request[
 	if c.cluster.isKafka {
 		time.Sleep(300 * time.Millisecond)
 	} else {
-		time.Sleep(pollInterval)
-		synctest.Wait()
+		synctest.Sleep(pollInterval)
 	}
 	return func() R {
 		c.t.Helper()

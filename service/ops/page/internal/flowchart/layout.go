@@ -81,7 +81,7 @@ func layoutColumns(g Graph, widths, heights []int) (d Drawing) {
 	column, nodes := g.columns(), make([]*vertex, g.Nodes)
 	grid := make([][]*vertex, slices.Max(column)+1)
 	for n := range nodes {
-		nodes[n] = &vertex{Box: Box{Width: widths[n], Height: heights[n]}}
+		nodes[n] = &vertex{Width: widths[n], Height: heights[n]}
 		grid[column[n]] = append(grid[column[n]], nodes[n])
 	}
 
