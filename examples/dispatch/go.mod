@@ -3,7 +3,7 @@ module github.com/samsalog/samsa/examples/dispatch
 go 1.27.0
 
 require (
-	github.com/samsalog/samsa v0.0.0-20270110063841-60218335eb13
+	github.com/samsalog/samsa v0.0.0-20270110090914-ab42e83658b1
 	github.com/samsalog/samsa/offsets/sqloffsets v0.0.0
 	github.com/samsalog/samsa/service/otel v0.0.0
 	github.com/stretchr/testify v1.12.1

@@ -7,7 +7,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
 	github.com/mattn/go-sqlite3 v1.14.58
-	github.com/samsalog/samsa v0.0.0-20270110063841-60218335eb13
+	github.com/samsalog/samsa v0.0.0-20270110090914-ab42e83658b1
 	github.com/stretchr/testify v1.12.1
 	modernc.org/sqlite v1.64.0
 )

@@ -5,7 +5,7 @@ go 1.27.0
 require (
 	github.com/IBM/sarama v1.63.0
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/samsalog/samsa v0.0.0-20270110063841-60218335eb13
+	github.com/samsalog/samsa v0.0.0-20270110090914-ab42e83658b1
 	github.com/samsalog/samsa/transport/kafka v0.0.0-00010101000000-000000000000
 	github.com/segmentio/kafka-go v0.4.51
 	github.com/stretchr/testify v1.12.1

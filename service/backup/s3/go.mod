@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/minio/minio-go/v7 v7.4.1
-	github.com/samsalog/samsa v0.0.0-20270110063841-60218335eb13
+	github.com/samsalog/samsa v0.0.0-20270110090914-ab42e83658b1
 	github.com/stretchr/testify v1.12.1
 )
 

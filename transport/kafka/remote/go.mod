@@ -3,7 +3,7 @@ module github.com/samsalog/samsa/transport/kafka/remote
 go 1.27.0
 
 require (
-	github.com/samsalog/samsa v0.0.0-20270110063841-60218335eb13
+	github.com/samsalog/samsa v0.0.0-20270110090914-ab42e83658b1
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.6
 	github.com/twmb/franz-go/pkg/kfake v0.0.0-20260918054303-01f206a7e32c
