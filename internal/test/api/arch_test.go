@@ -20,7 +20,7 @@ var layers = []struct{ name, folders string }{
 	{"adapters", "transport/kafka offsets/sqloffsets internal/unexported internal/kafka internal/gaps internal/host/adminsocket internal/transactor/txtest"},
 	{"API", "samsa"},
 	{"assembly", "internal/broker internal/cluster internal/protocol internal/transactor"},
-	{"runtime", "replica/{datadir,node,quorum} replica/internal/{local,member,replicatest,roles} partition/{multiproduce,produce} group/consume"},
+	{"runtime", "replica/{datadir,node,quorum} replica/internal/{diskadmission,local,member,replicatest,roles} partition/{multiproduce,produce} group/consume"},
 	{"rules", "partition replica group offsets internal/grant"},
 	{"base", "log transport internal/base"},
 }
