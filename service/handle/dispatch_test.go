@@ -19,10 +19,13 @@ func TestBacklogKeepsWorkersBusy(t *testing.T) {
 	for name, tt := range map[string]struct {
 		partitions, workers, records int
 		hotEvery                     int // every nth record has the same key
+		extra                        time.Duration
 	}{
-		"350 workers on one partition": {1, 350, 1400, 1400},
-		"hot key in one partition":     {1, 16, 800, 20},
-		"hot key in six partitions":    {6, 16, 1600, 20},
+		"350 workers on one partition": {1, 350, 1400, 1400, 100 * time.Millisecond},
+		"hot key in one partition":     {1, 16, 800, 20, 100 * time.Millisecond},
+		// The order in which the goroutines wake decides the length of the hot key's tail, which is 3 to 7 s.
+		// Without the second start of runQueue.endTurn, it is 15 s or more.
+		"hot key in six partitions": {6, 16, 1600, 20, 13 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(f *fixture) {
@@ -43,7 +46,7 @@ func TestBacklogKeepsWorkersBusy(t *testing.T) {
 					handled.Add(1)
 					return nil
 				})
-				time.Sleep(time.Duration(tt.records/tt.workers) * time.Second * 107 / 100)
+				time.Sleep(time.Duration(tt.records/tt.workers)*time.Second + tt.extra)
 				require.EqualValues(f, tt.records, handled.Load())
 			})
 		})
