@@ -380,10 +380,12 @@ func (w *world) awaitPostponedJobs() {
 	time.Sleep(6 * time.Minute) // also for the scheduled ones
 }
 
+// checkFreed allows the gap of a restore to remain. It has no records, so it wakes no trimmer.
 func (w *world) checkFreed() {
 	for _, p := range w.partitionsIn(w.Client()) {
-		if p.Start < p.HighWatermark {
-			w.t.Fatalf("violates freed: partition %d has the offsets %d to %d", p.ID, p.Start, p.HighWatermark)
+		for rec, err := range w.Client().Topic("queue").Partition(p.ID).Range(w.t.Context(), p.Start, p.HighWatermark) {
+			w.must(err)
+			w.t.Fatalf("violates freed: partition %d has the offsets %d to %d", p.ID, rec.Offset, p.HighWatermark)
 		}
 	}
 }
