@@ -34,7 +34,7 @@ func TestDefaultRetentionWaitsForStoppedHandler(t *testing.T) {
 		holds := f.holds()
 		require.Len(f, holds, 1)
 		require.Equal(f, "mail", holds[0].Group)
-		require.Regexp(f, `Group mail has not handled \d{3} bytes of records in invoices/\d`, holds[0].Message)
+		require.Regexp(f, `Group mail has not handled \d{3} B of records in invoices/\d`, holds[0].Message)
 		require.Contains(f, holds[0].Remedy, "samsa group delete mail")
 
 		f.runBriefly(f.mail(invoices))
