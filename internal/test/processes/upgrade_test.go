@@ -27,13 +27,13 @@ var nextReleaseEdits = []overlay.Edit{
 	{File: "partition/level.go", Old: fmt.Sprint("const NewestLevel = ", partition.NewestLevel), New: fmt.Sprint("const NewestLevel = ", partition.NewestLevel+1)},
 	{File: "partition/level.go", Old: fmt.Sprint("const MinLevel = ", partition.MinLevel), New: fmt.Sprint("const MinLevel = ", partition.NewestLevel)},
 	{File: "internal/base/upgrade/upgrade.go", Old: fmt.Sprint("Release = ", upgrade.Release), New: fmt.Sprint("Release = ", upgrade.Release+1)},
-	{File: "internal/base/wire/encode.go", Old: "func NewWriter(", New: `func AddUnknownField(b []byte) []byte {
-	w := NewWriter(slices.Clone(b))
-	w.Field(60_000, func(w *Writer) { w.String("new") })
-	return w.Bytes()
+	{File: "internal/base/wire/codec.go", Old: "func Encode(", New: `func AddUnknownField(b []byte) []byte {
+	c := Codec{buf: append([]byte(nil), b...)}
+	c.Field(60_000, func() { c.String(new("new"), 3) })
+	return c.buf
 }
 
-func NewWriter(`},
+func Encode(`},
 
 	// Responses of a broker.
 	importWire("internal/broker/server.go"),

@@ -72,7 +72,7 @@ var transactionBugs = []overlay.Bug{
 	{Name: "a commit marks only the partitions that have joined", Rules: "I21", Seed: 8, Edits: overlay.Replace(requestsFile,
 		"case len(r.Unjoined) == 0, ", "case c.phase == Open: \n@")},
 	{Name: "an End replaces a transaction that lacks markers", Rules: "I21 I23", Seed: 845, Edits: overlay.Replace(requestsFile,
-		"case c.phase == Decided:\n\t\treturn nil\n\tcase !r.Bump", "case c.phase == Decided: c.phase, c.participants, c.isParticipant = Idle, nil, nil; c.join(unjoined, 0)\n@")},
+		"case c.phase == Decided:\n\t\treturn nil\n\tcase !r.Bump", "case c.phase == Decided: c.phase, c.participants, c.isParticipant = Idle, nil, nil; c.join(r.Unjoined, 0)\n@")},
 	{Name: "a partition aborts what an End may still name", Rules: "I21", Seed: 8, Edits: overlay.Replace(requestsFile,
 		"case !mayBeNamed:", "case c.phase == Open:\n@")},
 	{Name: "the transaction of a dead owner never joins", Rules: "I23", Seed: 510, Edits: overlay.Replace(requestsFile,
