@@ -32,6 +32,10 @@ type Voter = quorum.Voter
 // A broker opens no port unless Addr is set. It installs no signal handlers, and never exits the
 // process. Several brokers can run in one process. Samsa measures the delay of Go's scheduler
 // once for the whole process, and all its handlers pause briefly together while that delay is high.
+//
+// A broker's cache of 16 MiB holds records of the last day. Those that it has yet to write take up to half of that, and
+// up to 24 MiB more with hundreds of busy partitions. Its key indexes share 6 MiB of memory, or about 24 MiB on a full
+// disk, with at least 3 KiB each, and keep no files open between calls. Its scrub begins 10 s after the start.
 type Config struct {
 	// ID identifies the broker in its cluster. It must not be negative, and must stay the same
 	// across restarts.
@@ -95,6 +99,10 @@ type Config struct {
 	// smaller with a DiskLimit below 512 MiB.
 	//
 	// By default, there is no limit.
+	//
+	// Without a limit, the broker keeps 32 MiB free. The space for handlers is at most a quarter of the disk. MemoryLimit
+	// has the same two fractions. The index of a state counts toward both limits, and loses its deleted keys with a later
+	// merge.
 	DiskLimit int64
 
 	// DiskHeadroom is the number of bytes that the broker leaves free for other programs on the disk of
@@ -177,6 +185,9 @@ type Config struct {
 	// unless the other voters reach it within FoundingDelay.
 	//
 	// By default, this broker is the only voter.
+	//
+	// A broker that is listed later gets no vote, and warns of that after 30 s. If all voters move to new addresses, a
+	// non-voter that keeps its own finds them within about 10 s, or 25 s if it has restarted.
 	Voters []Voter
 
 	// FoundingDelay is how long a broker with an empty directory that is configured as the only voter

@@ -20,6 +20,8 @@ var (
 	// be in the log, or may still get there. Send it again only if a duplicate is acceptable. After
 	// any other error from a send, the record is not in the log. If the context ended, the error
 	// also matches ctx.Err(). See also [Consumer.Commit] and [Transactor.Do].
+	//
+	// A send also fails with it if its write is pending on a disk that hangs. It then no longer uses the caller's buffers.
 	ErrOutcomeUnknown error = produce.ErrOutcomeUnknown
 
 	// ErrTimeout means that the delivery timeout has expired. If the error also matches
@@ -150,6 +152,8 @@ var (
 	//   - A broker that starts has neither source, and uses [log.CorrectBitFlips] on its metadata and
 	//     groups, but never on an application's records. If it has other Voters, it corrects
 	//     __consumer_offsets only in sole replicas.
+	//
+	// Damage to the records of the last second before a crash may be mistaken for a torn write, which causes only a warning.
 	ErrCorrupt = log.ErrCorrupt
 
 	// ErrOldDirectory means that the cluster has seen a later state of this broker's directory,

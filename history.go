@@ -21,6 +21,9 @@ import (
 // History waits for a leader. It waits for an open transaction only if that has written the key before a committed
 // record. In a handler, it waits until the output of earlier calls is committed, and so does
 // [Producer.SendIfUnchanged]. If ctx ends first, the iterator yields an error that matches the context's.
+//
+// An open transaction delays only the keys that it has written. If it commits during the call, the history can end
+// between two of its records. A conditional send after such a read conflicts.
 func (t *Topic) History(ctx context.Context, key []byte, from Offset) iter.Seq2[Record, error] {
 	return convertRecords(t.afterRecovery(ctx, cluster.Scanner{Router: t.router}.History(ctx, t.name, bytes.Clone(key), from)))
 }

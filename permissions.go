@@ -17,6 +17,19 @@ import (
 
 // An ACL allows or denies a principal one operation on a resource, as in Kafka. While ACLs are enforced, a client
 // needs an ACL that allows its request and none that denies it. See [Client.EnforceACLs].
+//
+// Samsa's clients and the web page address a topic by its ID, so changing its settings or replicas also needs
+// [ACLDescribe] on it. That also shows them the topic's settings, whereas Kafka clients need [ACLDescribeConfigs].
+// Planning a resize needs ACLDescribe on the cluster and on every topic.
+//
+// A generated transactional ID belongs to the principal that has initialized it, also under [Config.Authorize]. Others
+// need ACLDescribe on the cluster to see it, and [ACLAlter] on the cluster to use it or to abort its transaction.
+//
+// If a principal is denied reading any topic, also by a denial for "*", it reads dead letters, retries, requeued records
+// and inboxes only by an ACL that names them. A prefix counts if it omits only the hash, as in "shop.pay.wait-**". The
+// rule goes by the name, so it also covers a topic of your own that ends in ".dead" or ".again".
+//
+// A change also applies to waiting requests. A Kafka listener on a client from [Dial] applies it a moment later.
 type ACL struct {
 	// Principal is "User:" and the name in a client's certificate, or that of its login. The prefix is optional
 	// if the name has no colon. "User:*" is everybody, and "User:ANONYMOUS" is any client without a name.
@@ -184,6 +197,28 @@ func aclOf(e acl.Entry) ACL {
 
 // A Grant is shorthand for all ACLs that an activity needs, including those for the topics, groups and
 // transactional IDs that Samsa uses for it.
+//
+// One of those ACLs, on a transactional ID that begins with "__grant/", only records the grant. To send a dead letter
+// back only once, a client must read GROUP.dead and use generated transactional IDs, which [MayHandle] permits.
+//
+// # Prefixes
+//
+// The Name of [MaySend], [MayConsume] and [MayHandle] may be a prefix, such as "shop.**". It also matches the topics that
+// Samsa creates, with these special cases:
+//
+//   - It does not let a principal with a denial read dead letters, retries or inboxes; see [ACL].
+//   - It covers TOPIC.commands-HASH and TOPIC.jobs-HASH, which hold a topic's pending jobs, only if the client may also
+//     read TOPIC. The same holds for "*". An ACL with their exact names, which [MaySchedule] creates, is enough by
+//     itself.
+//   - With a prefix, MayHandle does not permit creating the topics that the group reads. It covers all topics that begin
+//     with "GROUP.wait-" or "GROUP.again-".
+//
+// # Missing grants
+//
+// A handler that lacks a grant pauses. Meanwhile each worker calls it at most every 10 s. Without MayHandle,
+// [MayKeepState] or [MayRunCron], it cannot join its group, so only its own App's page and metrics show the pause.
+// Outside an App, handle.Run and handle.RunState return the error if one of those three is missing at their start.
+// Without [MayTrim], only the deletion pauses, and the log names the grant.
 type Grant struct {
 	Principal string // as in [ACL]
 	May       Activity

@@ -63,6 +63,44 @@ type (
 	//	KeyHistory bool // index every record by its key; Retention and RetentionBytes then default to no limit
 	//
 	//	Defaults TopicDefaults // in the configuration of an existing topic: the values that nobody has chosen
+	//
+	// # Defaults
+	//
+	// A topic remembers whether its Retention, RetentionBytes and KeyHash were chosen. TopicInfo.Config has the effective
+	// values, and marks the others in Defaults, so passing it back changes no choice. Backups and supporting topics keep the
+	// choices. In a topic from Apache Kafka, or from before metadata level 16, seven days and 256 MiB count as defaults.
+	//
+	// The defaults wait for a group of handlers in the inputs of its running instances or, while all are stopped, of the
+	// last ones. For a process, that group is NAME.inputs. A job with a copy in a wait topic holds nothing, and Samsa's own
+	// topics have their own rules. While a group's coordinator is unavailable, the broker deletes nothing by default, and
+	// logs a warning. A send that finds no space on the leader of held records names their group in its error. Once the
+	// group has caught up or is deleted, the records go within about a minute, or an hour on an idle broker without a
+	// replica of the group's offsets.
+	//
+	// A declared limit is also postponed if a broker cannot tell whether it would delete held records. An App tries again
+	// after a minute at first, and hourly at last. Once applied, the limit is hard, also for records that expire a minute
+	// later.
+	//
+	// # Deletion
+	//
+	// A broker deletes records a second after its start, and then every 10 s. RetentionBytes counts the bytes below the high
+	// watermark, including aborted records. A broker frees whole segments, but if it is short of space, it also rewrites the
+	// oldest one without its deleted records, provided that this frees enough and the copy fits. After the first deletion in
+	// a segment, that accepts records for at most about an hour, or two if its broker crashes.
+	//
+	// Files count toward [Config.DiskLimit] until they are removed. Those of expired records go before those of deleted
+	// topics, and a topic can be created again at once. Each deleted partition costs a few fsyncs first, so deleting
+	// thousands at once delays a failover by seconds.
+	//
+	// An unread record that expires while its broker is stopped gets one more day. A group counts for that if it has a
+	// commit for the topic, or a member that subscribes to it. A clean stop of up to a minute does not count, and a brief
+	// run between two long stops does not use up the day.
+	//
+	// # Compaction
+	//
+	// The deleted value of a tombstone goes on time, even while the tombstone waits for handlers. A replica that has missed
+	// a removed tombstone is rebuilt from the leader. The topics for committed offsets and dead letters are compacted, so
+	// Retention does not apply to them. Compaction takes about 20 MiB of memory, plus one bit per record.
 	TopicConfig = partition.TopicConfig
 	// TopicDefaults marks those of Retention, RetentionBytes and KeyHash in a [TopicConfig] that nobody has
 	// chosen. It repeats their values, so assigning another value to a setting makes it a choice. To choose the

@@ -48,6 +48,9 @@ import (
 // Compaction works per partition. To delete such a key for good, send a tombstone to each partition
 // that has a value, or set TombstoneRetention to -1. Otherwise the old value returns once the tombstone
 // has expired.
+//
+// Keep the topic's TombstoneRetention well above the time of an outage or of reading the topic. Otherwise the table reads
+// it again and again, and logs a warning.
 type Table[T any] struct {
 	name  string
 	inner *table.Table
@@ -181,6 +184,9 @@ func waitForRecord(ctx context.Context, t *table.Table, topic string, rec *Recor
 //
 // With the context of a handler of package service/handle, Sync also waits for the records that earlier
 // handlers have passed to handle.Send. A handler thus sees the output of its key's earlier records.
+//
+// That skip takes about 50 ms, whether the transaction's instance is dead or alive, and service.State.Get does the same.
+// All three wait instead if the transaction's coordinator is unavailable, and on Apache Kafka.
 func (t *Table[T]) Sync(ctx context.Context) error { return wrapTableError(t.name, t.inner.Sync(ctx)) }
 
 // Close stops the table. Its methods and watchers then return an error that matches [ErrClosed]. Close

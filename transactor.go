@@ -116,6 +116,14 @@ func (cfg *TransactorConfig) validate(c *Client) error {
 //
 // A transaction waits for two consecutive fsyncs, whatever its size, or for three if it has an ID. It
 // uses about 1 KB of disk until compaction frees most of that.
+//
+// If a partition's leader and the coordinator fail together, PartitionInfo.Stable can move back until the coordinator
+// returns. No record that was read is ever aborted, and [Partition.Range] and [Table.Sync] wait. Jobs are read up to that
+// offset too.
+//
+// If a partition loses the marker that ended a transaction, it aborts its part of that transaction within a few minutes,
+// and logs that. If __consumer_offsets loses records, a batch of a producer's next transaction may be dropped as a
+// duplicate.
 type Transactor struct {
 	client *Client
 	inner  *transactor.Transactor
@@ -195,6 +203,17 @@ func (c *Client) newTransactor(cfg TransactorConfig, owner partition.UUID) (*Tra
 // consuming loop may treat it like ErrAborted. Other programs can call [Transactor.Resolve]. The next
 // Do also learns the verdict first. If the transactor has a Consumer and the verdict is not a commit,
 // that call returns ErrAborted without calling fn.
+//
+// [Partition.Range], OpenTable, [Table.Sync] and [Producer.SendIf] wait for open transactions, so fn must not call them
+// for a topic that it has written to. Nor may it call [Topic.History] or [Producer.SendIfUnchanged] for a key that it has
+// written.
+//
+// A transaction that waits for an unavailable partition or group is aborted after about 2 s if it blocks other readers.
+// Transactions that need only healthy partitions continue, after one ErrAborted at most. Without a TransactorConfig.ID, a
+// transaction is listed after its first Flush, or within a second of its first record.
+//
+// On Apache Kafka, transactions need transaction.version 2, and those of handlers keep their timeouts too; see package
+// transport/kafka/remote.
 func (t *Transactor) Do(ctx context.Context, fn func(tx *Tx) error) error {
 	var own error
 	err := t.inner.Do(ctx, transactor.CallSiteOf(fn), func(tx *transactor.Tx) error {

@@ -53,6 +53,26 @@ type TypedTopic[T any] struct {
 // with an error that is not nil, or a struct that has its data in unexported fields.
 //
 // As the codec of a state, it keeps the stored fields that T lacks; see service.StructState.
+//
+// These parts fail the encoding if they would lose data. A nil error, a nil pointer in one, a zero struct and a mutex
+// lose none.
+//   - A struct with only unexported fields, also an embedded one, which is stored as {}. Export them, add MarshalJSON and
+//     UnmarshalJSON, or tag it json:"-".
+//   - An error, or another interface with methods. Store a string or a concrete type.
+//   - An embedded type with its own encoding, such as time.Time, beside other fields. Give the embedded field a name.
+//   - An embedded pointer to an unexported struct. Embed the struct itself.
+//   - An enum or a map key that has only a marshaler or only an unmarshaler. Add the other method.
+//   - A map key whose text methods do not restore it. On a string, encoding/json skips MarshalText. Use a plain string,
+//     or a struct with both methods.
+//   - A url.URL with credentials. Store its String().
+//   - Two fields with the same JSON name. Rename one in its tag.
+//   - A function, a channel or a complex number. Tag the field json:"-".
+//
+// These losses cause no error:
+//   - JSON replaces the bytes of a string that are not UTF-8, so store binary data as []byte.
+//   - A field hides one of an embedded struct.
+//   - A struct has unexported fields beside exported ones, such as a cache.
+//   - The types in an any read back as maps, slices and float64.
 func JSON[T any](name string) TypedTopic[T] {
 	return TypedTopic[T]{
 		Name: name, ContentType: "application/json",

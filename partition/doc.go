@@ -39,4 +39,24 @@
 //   - Deleted topics: deletions.go
 //   - Topics that are being restored: restore.go
 //   - Valid topic settings, and which can change: config_settings.go
+//
+// # Elections after a power failure
+//
+// A power failure can tear a replica's last write, and that replica can then no longer prove that it has every
+// acknowledged record. If no other replica can lead, a Synced partition waits a minute for the absent broker. The
+// controller then compares the logs of at least two undamaged replicas that were in sync until they failed. It elects one
+// that has every acknowledged record of the others.
+//
+// One of the compared replicas may have failed just before its leader, and missed the last commits. It is elected only if
+// its log is known to contain the other replica's log. If it has the longer log and that ends in a later leader epoch,
+// the controller may be unable to tell. The partition then waits for the absent broker.
+//
+// This election loses an acknowledged record only if every compared replica lacks it. That requires a second fault on
+// each of them, such as a disk that ignores fsync. If the other compared replica failed just before the leader, such a
+// fault on the leader alone is enough.
+//
+// If MinISR is 1 and the absent broker outlived the other replicas, it may have committed records alone. The partition
+// then stays offline. That includes the last broker of a graceful shutdown, to which the others have handed over. Brokers
+// that crash together stay electable, in whichever order they return, if the topic is Synced. With another durability, a
+// crashed broker may have lost records, so the partition may wait for the absent one.
 package partition

@@ -23,6 +23,9 @@ const (
 	// takes several milliseconds. In another run, its offset commits hang for 2.5 s before the crash, so that the records
 	// of that time are repeated. If the scenario goes on within 5 s of a call, the restart also takes that long in one run, so that a
 	// backlog builds up, or another build repeats the call. It also crashes after a [Request], and while one hangs.
+	//
+	// It also finds an idempotency key that depends on the batch or the build, a commit or marker before the work, and work
+	// in the background.
 	Crash Fault = iota + 1
 
 	// Shutdown stops an instance cleanly at the start of a call or [Request], as a deploy does, and then starts a new one.
@@ -51,6 +54,9 @@ const (
 	// call by as much. It applies only if the scenario's last input is followed by exactly one Advance. If cron jobs run in
 	// that, it does not extend the call: a cron job is late without skipping a slot, and another group misses the first of several slots.
 	// See also Exploration.LongOutages.
+	//
+	// Skip this fault where the scenario asserts that something is not due yet, and give the service timeouts below an hour.
+	// It also finds a job that ignores late records.
 	Outage
 
 	// Failover kills the leader of a partition at the first call or send, and restarts it 5 s later. In other runs, a
@@ -59,6 +65,15 @@ const (
 )
 
 // An Exploration configures [Explore]. The zero value has the defaults.
+//
+// Faults are injected at points: the handler calls, sends, commits and requests of a run without faults. A point is named
+// by group, topic, key and occurrence, without their random parts. [Retry] and [Crash] also stand for a failure of
+// Samsa's own writes, such as a handler's transaction. No fault produces a malformed record, delays a table, or tries all
+// orders of your goroutines. To test skipped cron slots, put an Advance between Scale(t, 0) and Scale(t, 1).
+//
+// Set Lag above your longest lease or timeout if that exceeds a minute. Three kinds of faults are off by default. Zombies
+// finds a write without a version that replaces a newer one, Hangs finds a missing timeout, and LongOutages delays a
+// group for several runs of a cron job.
 type Exploration struct {
 	// Cluster configures the cluster of each run, as for [SetupConfig]. It must not use TCP or Dir. Zero Brokers means one,
 	// or three in a run with a Failover. Fewer than three rule that fault out.
@@ -94,6 +109,15 @@ type Exploration struct {
 	//
 	// Its waits count only the time in which the process runs, so a busy machine makes them longer. If a wait or the service
 	// fails, and the machine may be the cause, the run is repeated. After four such attempts, it fails as inconclusive.
+	//
+	// Without RealTime, Explore prints a goroutine that stops virtual time within seconds, and fails after two minutes, or
+	// at once if it belongs to a Kafka client. With it, raise go test -timeout on a busy machine. A failed assertion is
+	// never retried, so use WaitIdle instead of your own sleeps and timeouts.
+	//
+	// A run is repeated if a wait fails or gives up, or the service exits without a fault, after the process was paused for
+	// 3 s in total. Later attempts need 3 s in one pause. That does not apply to a timeout of a minute or more, and all
+	// timeouts are that long after a fault or with Kafka clients. A run is also repeated if a wait times out on active
+	// goroutines, but none of them stays active.
 	RealTime bool
 
 	// Parallel limits the concurrent runs in RealTime. Set it to 1 if runs share a variable, a port or a database.

@@ -27,6 +27,9 @@ const (
 // that, whatever the outcome, and Do returns [samsa.ErrAborted].
 //
 // Each call fails one more send. The test fails if it ends before that send is made.
+//
+// The topic must exist. An App creates an output topic only at its first send, so first call [CollectKeyed] with an n of
+// 0. Seeding and Kafka clients trigger no failure.
 func (c *Cluster) FailNextSend(t testing.TB, topic string, outcome Outcome) {
 	t.Helper()
 	k, end := c.begin(t, "FailNextSend(%q)", topic)

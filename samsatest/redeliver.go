@@ -21,6 +21,9 @@ import (
 // A scheduled record that is not due yet is still handled only once. A retry that is due after the
 // timeout fails the test, because it often reveals a handler that is not idempotent. If the retry is
 // intended, stop the service first.
+//
+// Redeliver resets the group's offsets, so even exactly-once output is written again, and state counts the records again.
+// To test exactly-once processing, use [Cluster.FailNextTransaction].
 func (c *Cluster) Redeliver(t testing.TB, group, topic string) {
 	t.Helper()
 	k, end := c.begin(t, "Redeliver(%q, %q)", group, topic)

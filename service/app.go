@@ -63,6 +63,9 @@ type App struct {
 // backup. If that fails, so do sends, and the calls for a topic that is missing. Consumers wait only
 // for their topics. Health checks, metrics and the page do not wait. Neither do the calls that manage
 // brokers and replicas, which a recovery may need.
+//
+// The waiting calls fail if the App stops first. Only a send through [App.Producer] gives up sooner, after its
+// DeliveryTimeout.
 func (a *App) Client() *samsa.Client { return a.client }
 
 // Logger returns [Config.Logger], or the default that replaces it.

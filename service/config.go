@@ -64,6 +64,11 @@ type Config struct {
 	// directory exists.
 	//
 	// Nil means that the App reads no variables.
+	//
+	// An App has no Kafka port, page port, users or log level of its own. With Client, only SAMSA_SHUTDOWN_TIMEOUT,
+	// SAMSA_SHUTDOWN_DELAY and the limits on jobs and state apply. SAMSA_BACKUP takes only a directory, so an archive in S3
+	// needs Backup. Values are neither unquoted nor expanded, so a new path with a "# comment" or a $VARIABLE is refused
+	// too.
 	Env []string
 
 	// ShutdownDelay is the time for which the App keeps running after it is asked to stop, while its
@@ -71,6 +76,8 @@ type Config struct {
 	// not finished starting, stops without the delay.
 	//
 	// Zero means no delay.
+	//
+	// During the delay, each HTTP response closes its connection.
 	ShutdownDelay time.Duration
 
 	// ShutdownTimeout limits the whole stop, which begins after ShutdownDelay; see [App.Run].
@@ -83,6 +90,12 @@ type Config struct {
 	// inherit them. Existing jobs always load.
 	//
 	// Zero means one per 512 bytes of the memory available to the process. A negative value means no limit.
+	//
+	// An ID counts as one, whatever its size and that of its job. Instances learn each other's usage with a delay, so
+	// together they can exceed this limit, or MaxStateKeys, by what they add in a few seconds. At the limit, repeats are
+	// still dropped, and Cancel, Reschedule and Replace of a known ID keep working. A canceled job's ID counts until the end
+	// of the IDWindow with which it was sent. A partition whose handler fails because of either limit retries about five
+	// records per second.
 	MaxJobIDs int
 
 	// MaxStateKeys is the default of [handle.Config.MaxStateKeys], which limits the keys of all the App's
@@ -91,6 +104,10 @@ type Config struct {
 	// Zero sets a limit only where keys take memory: on Apache Kafka, until the upgrade of a cluster is finalized,
 	// and for a state whose [State.Table] is open. It is then one key per 256 bytes of the memory available to the
 	// process. A negative value means no limit.
+	//
+	// A key counts as one, whatever its size and that of its value, and an entry of a table as four or more. At the limit, a
+	// table may fail to open, and a partition pauses beyond about 2,600,000 waiting records per GiB, which take another
+	// quarter of the memory.
 	MaxStateKeys int
 
 	// HandlerOptions apply to all handlers, processes and cron jobs, before their own options.

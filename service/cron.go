@@ -77,6 +77,11 @@ const defaultCronTimeout = time.Hour
 //
 // The compacted topic "<name>.cron-<hash>" keeps the latest slot, so name must consist of a-z A-Z 0-9 .
 // _ -. The topic is written in transactions whose ID is its name, which needs [samsa.OpTransact].
+//
+// Cron jobs still start while the broker rejects other records to keep its DiskHeadroom free, so one can delete files. If
+// two services give their jobs the same name, one service's function runs the slots of both, and on Apache Kafka, health
+// cannot report that as cron_conflict. After you remove or rename a job, delete its old topic, and its group if that
+// remains.
 func (a *App) Cron(name, schedule string, fn func(ctx context.Context, slot time.Time) error, options ...HandlerOption) {
 	partName := fmt.Sprintf("cron job %.300q", name)
 	topic := cronTopic(name)

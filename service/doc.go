@@ -90,7 +90,7 @@
 // set [Config.Client] to a client of package [github.com/samsalog/samsa/samsatest].
 //
 // Services that share topics may start in any order, and run in two versions at once. See
-// docs/build/several-services.md before you change the type of an event or a state.
+// docs/build/deploys.md before you change the type of an event or a state.
 //
 // An App is built from the packages samsa, handle, backup, ops and page, and you can use all of them
 // directly with [App.Client]. See docs/build/service.md for the defaults and the variables.

@@ -53,6 +53,23 @@ func MaxOutage(d time.Duration) HandlerOption {
 //
 // A stop cancels the calls after 60% of [Config.ShutdownTimeout]. LongJobs leaves that alone, because the process's
 // supervisor has to wait just as long. [App.Run] logs a warning if it is too short for d.
+//
+// In a rebalance or a stop, each partition moves as soon as its own running calls have ended:
+//   - Until it moves, a partition starts no job. Its running jobs can still be canceled. A call of a batch handler holds
+//     all partitions of its batch.
+//   - Idle partitions wait 0.1 s for the others, so that short jobs cost only one handover. Handovers are at least a
+//     millisecond apart for each partition that the instance has.
+//   - An instance that waits for one partition can gain others. If a partition need not move after all, it continues at
+//     once.
+//   - A stopping instance gains no partition, and is not fenced however long it takes. With an InstanceID, it still
+//     counts as a full member, and holds its whole share for its successor.
+//
+// A restart of a single broker that takes a few seconds also ends the session, and the calls start again with a warning.
+// A longer SessionTimeout prevents that, but delays the takeover after a crash.
+//
+// On Apache Kafka, the partitions that leave an instance move together, and it gains none until then. A stopping instance
+// keeps all its partitions there, and a call whose partition a rebalance revokes gets only Grace. Stop a handler with
+// state there before you recreate its input, or a running call may overwrite a later update.
 func LongJobs(d time.Duration) HandlerOption {
 	return func(c *handle.Config) {
 		if d != 0 {
@@ -69,6 +86,16 @@ func LongJobs(d time.Duration) HandlerOption {
 // If the group is taken, the topic's declaration is invalid or conflicts with another, or [App.Run] has
 // been called already, Run fails. A missing permission or a condition of the cluster, such as a topic that
 // does not fit, pauses only this handler, with an ERROR and a health problem.
+//
+// The topic may also be a [State] or a group's dead letters, and the handler may start before the service that owns them.
+// It receives only the application's values, without Samsa's own records in those topics. If a key of the state changes
+// several times in quick succession, it may receive only the last value. For a key that [handle.DeleteState] has removed,
+// it receives the zero value, and the record of [handle.Current] has the key and a nil Value.
+//
+// If a rebalance moves a partition, its running calls get Grace, which is at most 10 s by default. If an instance is
+// killed, the others take over after Consumer.SessionTimeout, 10 s by default, and their own calls keep running. With a
+// timeout of 1 s, that pause is under 2 s. Each member then sends three heartbeats per second, and a stall of a second
+// costs it its partitions and uncommitted work.
 func Handle[T any](a *App, group string, topic Topic[T], fn func(context.Context, T) error, options ...HandlerOption) {
 	cfg := a.handlerConfig(group, topic.Codec.Name, nil, options)
 	registerTopicHandler(a, group, topic, cfg, fn == nil, func(ctx context.Context, cfg handle.Config) error {

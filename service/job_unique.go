@@ -54,6 +54,19 @@ type uniqueness struct {
 // The group's handlers report each end in a transaction, for which they need the grant [samsa.MaySchedule]. Nothing is
 // reported if they lack this declaration, or if a reset or retention skips the job. Its ID is then forgotten within
 // IDWindow. The group must be that of [Handle] or [HandleState], and cannot be a [Process].
+//
+// Declare it with the same group in every App that sends or handles the jobs, and change the name when you rename the
+// group. Otherwise the ID is freed by the first group that passes the job, of those that its sender and its handlers
+// name. A job that was sent without the declaration has an ordinary ID, which Status and Wait do not know.
+//
+// The ID stays in use through retries, crashes, a rename of the group and a restore, and counts toward
+// [Config.MaxJobIDs]. Of simultaneous sends, one wins. Dropping a dead letter keeps the outcome. Until the group exists,
+// an ID lasts as long as its record.
+//
+// To find the ends that were not reported, the App that delivers the jobs reads the group's unfinished records twice per
+// IDWindow, as long as any job has been queued for half of it. That takes at most a quarter of its time, and happens at
+// most once per second, so a very short window can be exceeded. An App without the grant [samsa.MayHandle] leaves that to
+// another, with a warning.
 func (t Topic[T]) UniqueUntilHandled(group string) Topic[T] {
 	t.UniqueFor = &group
 	return t
@@ -72,6 +85,9 @@ func (t Topic[T]) Status(ctx context.Context, a *App, id string) (JobStatus, err
 // Wait is like [Topic.Status], but waits until the job is done, dead or canceled, or ctx ends. It outlasts outages, and
 // never returns the outcome of a later job with the ID, unless that has taken the ID with [Replace]. A Send after Wait has returned is accepted,
 // unless another one comes first. Waiting calls share one request.
+//
+// It does not poll. It may return [ErrUnknownJob] if its App was cut off for over 90 s, and another job has the ID by
+// then.
 func (t Topic[T]) Wait(ctx context.Context, a *App, id string) (JobStatus, error) {
 	return a.queryJob(ctx, t.declaration(), id, "wait for", (*scheduler.Service).Wait)
 }

@@ -26,6 +26,11 @@ import (
 // Every App that uses the topic deletes records, even if it only sends. Without the grant [samsa.MayTrim], or
 // if a group holds a record for over an hour, it logs a warning. If there are no groups, or the topic is
 // compacted or has KeyHistory, [App.Run] and [Topic.Send] fail.
+//
+// A named group also holds the records of a partition in which it has no commit, or one beyond the end. The warning about
+// a missing grant comes after about 3 minutes. A lower stored limit that the App cannot lift is the health problem
+// not_kept. A SQL handler on such a topic logs a warning, because a restored database cannot replay it. On Apache Kafka,
+// the App needs Describe on each group's wait topic, and the ACLs in docs/kafka/migrating.md.
 func (t Topic[T]) KeepUntilHandled(groups ...string) Topic[T] {
 	t.HandledBy = mergeGroups(t.HandledBy, groups)
 	return t

@@ -55,6 +55,24 @@ import (
 //
 // The inbox gets as many partitions as the largest input has when the process first runs, and at least 6. Both topics
 // get the highest MinISR of the inputs. They keep each record until a minute or two after it is handled.
+//
+// # Rare cases
+//
+// The expiry of a key is a job too. An operator can run a timer early, but only the process can clear it. The job of a
+// postponed timer keeps its first time and headers, and running it only moves it to the new time. While all timers wait,
+// records from the available partitions are still handled, and the cause appears as a retry in the group "<name>.timers".
+//
+// At a limit on keys or IDs, one waiting key takes the place of each deleted one, but no more keys per minute than the
+// limit. If the waiting records fill their memory budget, the inbox pauses, and the timers with it.
+//
+// Unless an option limits Attempts, an event of a topic with KeyHistory that cannot be decoded waits in the group
+// "<name>.inputs" if its input has a key function, and otherwise in the group "<name>", where it holds only its key and
+// that key's timers. A record that reaches a build without a function for it waits for a deploy, and then becomes a dead
+// letter.
+//
+// If you stop the process and write a value to its state yourself, copy its header "samsa-timers". Otherwise the key's
+// timers are lost, with a WARN, and those that fall due before its next record become dead letters. A tombstone deletes
+// the timers too.
 type Process[S any] struct {
 	processPlan
 	state State[S]
@@ -99,6 +117,12 @@ type processInput struct {
 // process continues with its progress once that has stopped and finished its jobs, and so does the handler after a rollback.
 //
 // If the name or the state is taken, the process has no input, or [App.Run] has been called already, Run fails.
+//
+// A process that has the name of a handler takes over its offsets; see docs/build/deploys.md. While both builds run, only
+// the owner of the offsets handles records. When such a process stops, it drains its inbox for up to 2 s, so that a
+// rollback rarely finds records there. A pending key expiry does not pause the rollback, but a timer that was cleared
+// less than ten minutes before its due time may. On Apache Kafka, a reset to earlier records counts only after the
+// takeover.
 func NewProcess[S any](a *App, name string, state State[S], options ...HandlerOption) *Process[S] {
 	p := &Process[S]{
 		state: state,
@@ -262,6 +286,11 @@ func (p *Process[S]) OnTimer(name string, fn func(ctx context.Context, key strin
 // that an earlier build would have deleted.
 //
 // If d is not positive, ExpireAfter has been called before, or [App.Run] has been called already, Run fails.
+//
+// A canceled retry of a timer counts like a dead letter. If a record that is sent back finds no value for its key, the
+// process applies it with a WARN.
+//
+// A key stays for the full 30 days if its dead letter is dropped, or if it has had more than 32 dead letters at once.
 func (p *Process[S]) ExpireAfter(d time.Duration) {
 	p.fail(p.app.whileUnsealed(func() error {
 		switch {

@@ -57,6 +57,21 @@ func JSONState[S any](name string) State[S] { return StructState[S](name) }
 //
 // A state belongs to one group and one topic. If it has another, Run fails. To rename the group, set
 // [handle.Config.FormerGroup] in an option.
+//
+// A key is stored only once its value differs from the zero value. Without an App, pass the state's Codec to
+// [handle.RunState].
+//
+// A stored value of a newer format waits for a deploy, like a record that does not fit its type. So does a record whose
+// key differs from the declared Key of its topic, because it would count under the wrong key. While a topic's keys
+// change, handle a declaration with a nil Key.
+//
+// A start or a deploy loads no keys: the handler caches the values that it has used last, and looks up the others in
+// batches at the partition's leader. Apache Kafka has no such index. There, a handler reads each partition that it takes
+// over and keeps its keys in memory, so [Config.MaxStateKeys] has a default.
+//
+// The handler logs a warning, once per start and input, when it reads a record from before its start whose key now
+// belongs to another partition. On Apache Kafka and for a restored topic, a sender with its own partitioner causes the
+// same warning.
 func HandleState[T, S any](a *App, group string, topic Topic[T], state State[S], fn func(context.Context, T, *S) error, options ...HandlerOption) {
 	err := a.declareInput(topic.declaration())
 	if fn == nil {
@@ -175,6 +190,9 @@ func (s State[S]) Table(ctx context.Context, a *App) (*samsa.Table[S], error) {
 // On Apache Kafka, and until the upgrade of a cluster is finalized, the brokers cannot look up keys. Get then
 // reads the key's whole partition once, and again after its leader has changed. It keeps up to 60 bytes for
 // each key there, which counts as another key toward [Config.MaxStateKeys].
+//
+// Get also asks each partition if it may not read the topic "<state>.owner-<hash>". Without an index, a call takes three
+// requests or more.
 func (s State[S]) Get(ctx context.Context, a *App, key string) (value S, ok bool, err error) {
 	codec := s.Codec
 	if codec.Decode == nil {

@@ -61,4 +61,56 @@
 // Every implementation must pass the conformance suite in
 // [github.com/samsalog/samsa/transport/transporttest]. The messages inside frames are encoded with
 // package wire.
+//
+// Begin with that suite:
+//
+//	func TestConformance(t *testing.T) {
+//		transporttest.Run(t, func(t *testing.T) transport.Transport { return newTransport() })
+//	}
+//
+// It uses addresses such as "node-1", unless the transport implements transporttest.Addresser. The directory
+// examples/https has a transport over HTTP/1.1 and HTTP/2. That limits each frame to 80 MiB, but not the number that
+// authenticated callers send at once, and it does not reload certificates. Take particular care with these rules:
+//   - Keep the elements of Frame.Data apart, in their order and including the empty ones. A broker finds the batches of a
+//     partition by their index.
+//   - Allow 72 MiB of Data, although the suite sends only 8 MiB.
+//   - A blocked handler must not delay other calls.
+//   - Keep the calls marked Bulk from delaying the others, as package tcp does. Otherwise heartbeats queue behind
+//     fetches, and a member of a group can lose its session, even on a link with the minimum speed.
+//   - Brokers take ErrRefused to mean that the peer is down, unless the node is a GoneReporter.
+//   - A lost request need not be reported. Samsa detects that and retries it, though sometimes only after a minute.
+//
+// # Authenticating peers
+//
+// A broker treats every caller with a non-empty from address as another broker, and skips all permission checks. Pass an
+// address to the handler only after you have verified that the caller is a broker. Neither the suite nor the broker
+// checks that. Encryption and verifying the called broker are also the transport's job.
+//
+//	if peer.Addr != "" && !isBroker { // isBroker and peer.Name come from the caller's verified credentials
+//		return transport.Frame{}, fmt.Errorf("%w: %q is not a broker", transport.ErrRefused, peer.Name)
+//	}
+//	return handler(transport.WithPeer(ctx, peer), peer.Addr, req)
+//
+// samsa.Config.Authorize receives the whole Peer. ACLs use the principal "User:" plus Peer.Name, and the host of
+// Peer.Remote, which has the form host:port. A client without a name is User:ANONYMOUS. If the nodes have certificates,
+// implement [CertificateReporter], so that the health checks warn before they expire.
+//
+// # Using a transport
+//
+// Set Transport in each broker's samsa.Config and each client's samsa.DialConfig, or for an App in service.Config.Broker.
+// The App's address is SAMSA_ADVERTISE or Broker.Addr, and defaults to its entry in the voters. SAMSA_ADDR always
+// connects over TCP, so give an App without a broker a Config.Client that you have dialed.
+//
+// App.Serve closes its port at the beginning of a stop, which the other brokers would take for a crash. So register an
+// HTTP server that also carries the transport like this:
+//
+//	app.ServeWithTransport(server, "/samsa-transport", route)
+//
+// The route stays open until the broker has handed over its partitions. Without an App, call Broker.Shutdown before you
+// shut down the server.
+//   - The route bypasses the server's Handler and its middleware, so it must authenticate its callers.
+//   - The port opens in App.Run. Do not wait for the cluster before that, but in a function passed to App.Go.
+//   - Leave the server's WriteTimeout unset, because brokers use long polls.
+//   - Prefer HTTP/2. With HTTP/1.1, each canceled call costs a connection, and the handler notices the cancellation only
+//     if the route has read the whole body.
 package transport

@@ -325,7 +325,7 @@ the damage:
     of the topic, segments get the default size.
   - If all segments are missing, the log restarts empty at its previous end offset. This needs -force.
   - If the directory is missing, the log restarts at offset 0. Reset the groups that read it.
-  - The metadata log in __cluster cannot be repaired. See docs/run/runbook.md.`,
+  - The metadata log in __cluster cannot be repaired. See docs/run/recovery.md.`,
 		examples: []string{"samsa repair data/orders-0"},
 	},
 	"recover": {

@@ -108,4 +108,40 @@
 //   - The limit on transactional IDs: limits.go
 //   - The owners of generated IDs (T11): principals.go
 //   - Reads that skip open transactions (T19): verdict.go, and in package replica/node transaction_undecided.go
+//
+// # The path of a transaction
+//
+//  1. The producer sends its batches, under an epoch that no other transaction has. Meanwhile its group's coordinator
+//     adds the group to the transaction, and stores the offsets as pending. A generated ID has the same coordinator, so
+//     all of this is the first fsync.
+//  2. The producer asks the coordinator to commit, and names the partitions. The verdict is final once its record is
+//     committed, which is the second fsync. Such a group applies its offsets in the same batch.
+//  3. The coordinator sends the markers, in one request per leader. Readers pass a commit marker as soon as it is
+//     appended, any other group applies its offsets, and the producer gets its response. The next transaction's verdict
+//     waits until the markers are committed, so a busy member of a group alternates between two generated IDs.
+//  4. The leader replaces markers and aborted batches with empty batches when it serves a read.
+//
+// A transaction that stays open joins its partitions after 100 ms. If its owner has died by then, each leader asks the
+// coordinator after half a second, which then takes the transaction over, or lets the leader abort it.
+//
+// Named IDs and Kafka's clients join first, as in T3, and so does a producer whose previous transaction is still open in
+// the partition. An owner aborts a transaction 2 s after its client has first seen the outage of one of its partitions,
+// or of its group. Do keeps waiting, which paces the retries. A generated ID without a group moves to another coordinator
+// if its own is unavailable. No broker can see what a Kafka client waits for, so its transaction stays open until it
+// aborts or times out.
+//
+// If __consumer_offsets loses records, a producer can get an identity that was used before, so that a leader takes its
+// next batch for a duplicate. The partition's leader asks the question of T19, so clients need no grant for it.
+//
+// # Differences from Kafka
+//
+//   - The leader hides aborted records, and sends no list of them. One filter serves every client.
+//   - Coordinators live in __consumer_offsets, and pending offsets are ordinary records. Loading, failover and commit
+//     waits exist once, and that topic needs no markers.
+//   - Each transaction has a serial. It replaces the verification guard and the coordinator epoch, and protects clients
+//     that predate KIP-890 too.
+//   - A request waits at the coordinator for the previous transaction's markers. The next transaction starts without a
+//     client's backoff.
+//   - A refusal or a repeated verdict waits for a barrier record. A deposed coordinator cannot report a commit as failed,
+//     or the reverse.
 package txn

@@ -1,5 +1,7 @@
 // Package gaps scans a partition backward, and skips the ranges of offsets that contain no records, such
 // as those left by compaction or by a restore from a backup.
+//
+// To exclude a restore's gap from the lag, a client reads from the middle of each long range of offsets.
 package gaps
 
 import "github.com/samsalog/samsa"

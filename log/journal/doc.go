@@ -62,4 +62,36 @@
 // does the state file, like a log's flush checkpoint.
 //
 // The files are described in format.go and state.go.
+//
+// # In a broker
+//
+// A disk completes only a few thousand fsyncs per second, and with many partitions a batch has one or two records. So
+// when several Synced partitions are busy, a broker does its work per round instead of per partition. This holds for
+// leaders, followers and committed offsets. The journal then has a replica's only copy of a record for up to a second if
+// the process is killed, and for about 30 s after a power failure.
+//
+//   - A partition writes its buffer within a second, in the background once it has half of its share of at most 64 KiB,
+//     and before any other change of the segment. An append that needs the disk goes to a worker.
+//   - A buffered batch is also cached unless 32 KiB have been buffered since the partition was last read.
+//   - A partition buffers nothing if its last flush bypassed the journal, the batch exceeds 32 KiB, less than 192 MiB is
+//     free, the reserve pledges no more space, or a logtest.Disk has a fault or less than 16 MiB left. Tests of late
+//     writes opt out of the last with testhook.KeepBuffering.
+//   - The file reserve pledges space to the buffers: 64 KiB per busy partition, up to 1/64 of the disk and of the
+//     available memory. The latter limit is between 8 and 32 MiB. No other write may borrow pledged space, so a late
+//     write or a replay finds it on a full disk. The first 8 MiB of memory come out of the cache. If another program
+//     fills the disk, the broker may thus acknowledge 32 MiB more before it rejects records.
+//   - If a late write fails all the same, the batches stay in the buffer and the journal, and the write is retried.
+//     Meanwhile the partition rejects records, and can still delete full segments. If it is closed, it keeps its entries
+//     and its pledge until its replica is removed or discarded.
+//   - The segments are synced, and the journal's file is reused after 64 MiB or 30 s, one segment at a time for every 128
+//     partitions. A partition stays in the rounds meanwhile.
+//   - A hot partition syncs its segment earlier in the background, from 256 KiB on. They do so one at a time, so a slower
+//     disk gets larger syncs. After 4 MiB of appends, the next one passes a sync that hangs.
+//   - A record's bytes leave the journal about 30 s after it was written, or up to 90 s after a burst. A journal that is
+//     kept for a damaged replica stays until that is repaired and the broker stops.
+//   - A partition's entries are invalidated before it truncates, compacts or deletes records, and when it is idle or
+//     closed.
+//   - The journal's files are removed within about a minute of the last use, and at a clean shutdown.
+//   - After a crash, the next start writes the entries to the segments. samsa verify, dump and recover read them in
+//     place.
 package journal

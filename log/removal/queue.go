@@ -11,6 +11,24 @@
 //   - The broker evicts or rewrites records only if space is still short once the queue is empty.
 //
 // The package starts no goroutines and reads no clock, so a broker and the simulator run the same code.
+//
+// A broker follows these rules, each for the reason that follows it:
+//
+//   - One worker removes one file at a time. Logs take turns, and go before whole directories. Other files' fsyncs wait
+//     for one removal at most, and no large deletion delays the erasure of expired records.
+//   - A marker is durable before its directory is queued, and is removed after everything else is durably gone. A crash
+//     leaves an intact replica, a marked directory or an empty one.
+//   - A new replica avoids the names of queued directories. A log that starts anew first removes its queued segments. The
+//     worker knows only names. For the same reason, truncation, Reset and compaction remove their files themselves.
+//   - A write that lacks space removes queued files until it fits. Early compaction and rewrites first do the same. The
+//     files count as used, but cause no rejection and no emergency measure.
+//   - DeleteBefore and the role loop wait up to 100 ms for the queue, once until it has been empty. A small deletion, and
+//     any on a test's instant disk, has freed its space and names when it takes effect.
+//   - A failed removal is logged, and retried every 10 s. A failed sync stops the broker. The records are already
+//     invisible.
+//
+// In-memory brokers, the metadata log and a log.Log on its own have no queue. Earlier releases remove the files at once
+// when they open the directory.
 package removal
 
 import (

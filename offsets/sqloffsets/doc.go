@@ -71,4 +71,26 @@
 //
 // Open SQLite with "_txlock=immediate" and a busy timeout. Otherwise your transactions that read and
 // then write fail if this package has written in between. The consumer logs a warning if either is missing.
+//
+// # Switching between a loop and a handler
+//
+// A loop and a handler of package sqlservice with the same group each skip the records that the other has applied.
+//   - The loop also processes the records that the handler has not applied, with a WARN: dead letters, even dropped ones,
+//     and records that a reset or a plain handler has passed. In a partition without a row, it skips the finished records
+//     before the handler's first one.
+//   - Each needs to read the other's tables, and the handler updates samsa_offsets. That costs two or three queries per
+//     transaction. Once you rule out a rollback, delete the group's rows from the former kind's table: samsa_offsets or
+//     samsa_applied_groups. A reset or a send-back then applies its records again, and the handler may report them once
+//     as missing.
+//
+// A plain handler or consumer leaves no progress in the database. If it has committed beyond the loop's rows, and the
+// group has had no SQL handler, the loop fails with an error that has the UPDATE to keep that progress. To convert such a
+// group in code, stop it and store its offsets with [Offsets.Begin]. To return from a process to a loop, deploy a plain
+// handler in between.
+//
+// To move to another cluster, use remote.CopyWithExternalOffsets. After a failover, a loop replaces the pool's read-only
+// connections.
+//
+// On SQLite, handlers and loops that work off a backlog let other writers in. They pause for 110 ms between two calls:
+// every 2 s, or every 0.5 s while another connection of the pool is in use.
 package sqloffsets

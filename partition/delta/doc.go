@@ -18,4 +18,7 @@
 //   - What a broker remembers: change_log.go
 //   - The choice of a response, and its filtering by the ACLs: respond.go, hidden.go
 //   - The client's copy, and how an update changes it: view.go, patch.go
+//
+// A client gets everything if it is new, too far behind, from another cluster or release, or if its permissions have
+// changed.
 package delta

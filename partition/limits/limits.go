@@ -3,6 +3,10 @@
 //
 // Only a request that adds state is ever refused. State that arrives by replay, replication, failover or
 // a restore is counted unconditionally, so usage may exceed a limit.
+//
+// A group that already has committed offsets may exceed MaxMembers and MaxOffsets by an eighth, or by 4 if that is more.
+// A broker's own client may exceed the limits on groups, members, offsets and transactional IDs by a quarter, or by 8 if
+// that is more. The topics that Samsa creates for handlers have the same margin above MaxPartitions.
 package limits
 
 import (

@@ -49,4 +49,11 @@
 //
 //   - Delivering batches: sender.go, and for many partitions at once, dispatcher.go and wave.go
 //   - Conditional appends and their retries: send_if.go, condition.go
+//
+// # Waves
+//
+// From 64 waiting calls of SendSync, the dispatcher's batches for all leaders, including its own broker, leave together
+// in waves, so that a round carries them all. A batch then waits up to two round trips for its leader's previous wave,
+// and at most one for the other leaders. A leader takes part only if it has ever responded within 20 ms, and now takes
+// 1.5 times its shortest time. Otherwise the network or the disk takes the time, and waiting gains nothing.
 package produce

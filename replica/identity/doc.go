@@ -48,4 +48,7 @@
 //	   and after [ForeignClusterDelay] if the former one responds at a seed address, or has taken back
 //	   an address of its brokers.
 //	A9 It never follows any other cluster. Its calls fail and name that cluster, until its own responds.
+//
+// A non-voter accepts an invitation (A7) if its voters are silent for five election timeouts, or 20 at its start, unless
+// it has declined the invitations of that controller before.
 package identity

@@ -63,4 +63,16 @@
 //   - Repair of the directory's small files: scrub_files.go
 //   - Restoring topics: restore.go
 //   - Timers of an idle broker: idle.go
+//
+// # Retention and handlers
+//
+// group.Info.FirstUnhandled defines the offset that a group still needs. A leader asks for it only when it is about to
+// delete a segment (unhandled.go). One poll describes each group once, and serves all partitions. It permits deleting
+// only the records that existed when it began, so it cannot miss a new handler's records, and only for a second. A poll
+// that holds records back is reused for a minute, or for 100 ms in an eviction.
+//
+// Each replica compacts by itself, so for expired tombstones, followers ask too (unhandled_tombstones.go). Before a
+// declared limit replaces a default, the client asks each leader how many held records it would delete
+// (partition.CountHeldRequest). The leaders count them, because ACLs may hide groups from the client. The change itself
+// is a compare-and-set.
 package node

@@ -132,6 +132,29 @@ type LostRange struct {
 // Partitions that were added after the point come back empty, so that their offsets are not reused,
 // except with [NoGap]. Leader epochs are not restored. A restored group with StartLatest still reads
 // all of a topic that is younger than the group.
+//
+// # How it works
+//
+// A restore goes through the leaders of a running cluster, so it works for any number of brokers. Each of its requests is
+// idempotent and needs OpOperate.
+//
+//  1. The controller creates each topic with its old ID and a mark. The metadata keeps the ID for good, because an absent
+//     broker may still have a deleted topic's replicas.
+//  2. Leaders append the batches at their old offsets, with the current leader epoch, and cover holes with batches that
+//     have no records. They verify checksums, but do not decode the records, which their first leader has validated.
+//     Followers replicate as usual.
+//  3. Coordinators store the groups' commits, even if a group has members.
+//  4. One metadata entry removes the mark from all topics.
+//
+// While a topic is marked:
+//
+//   - Producers, readers, ordinary commits and CreateTopic wait. Groups get none of its partitions, and keep consuming
+//     their other topics.
+//   - Kafka clients do not see it in the list of topics, and get LEADER_NOT_AVAILABLE if they name it.
+//   - Its durability is Synced, whatever its setting.
+//   - Retention and compaction do not apply. A full in-memory broker applies RetentionBytes, and fails the restore if
+//     that is not enough.
+//   - AddPartitions is refused. The topic can be altered, reassigned and deleted.
 func Restore(ctx context.Context, client *samsa.Client, store Store, cfg RestoreConfig) (Report, error) {
 	r, err := routerOf(client, store)
 	if err != nil {

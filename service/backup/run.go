@@ -213,6 +213,9 @@ func (w *writer) takeFindings(u *upkeep) {
 // needs space for a copy of one segment. Otherwise a warning gives the reason. A missing segment is not
 // repaired. Neither is a log that the broker cannot open, as after a crash with damage in its last 4
 // MiB, in records less than a day old.
+//
+// A repair can use the wrong records only if the broker has started from an old copy of its directory, and its copy of
+// the archive's last record is damaged too. Otherwise that record and its leader epoch must match the log.
 func Run(ctx context.Context, client *samsa.Client, store Store, cfg Config) error {
 	w, err := openWriter(client, store, cfg)
 	if err != nil {

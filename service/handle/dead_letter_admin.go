@@ -23,6 +23,15 @@ import (
 //
 // Letters reads the dead-letter topic twice, and completes the first pass before it yields
 // anything. If you need only recent dead letters, use [NewestLetters].
+//
+// After a crash, a dead letter is not handled again. That holds for at least a day, even if it is sent back or dropped
+// meanwhile. Package service/jobs lists such a record only as dead, but the group's lag includes it until a handler runs.
+// An offset reset handles the record again, and leaves its dead letter in place. In these cases, a record is handled
+// again, but gets no second dead letter:
+//   - The next member cannot read the dead-letter topic, and logs a WARN. After a success, it deletes the dead letter
+//     once it can. If it stops before that, drop the dead letter yourself.
+//   - The dead letter cannot be written within 10 s, even after [Permanent].
+//   - Two crashes follow in quick succession, while more than 16 records of a partition are becoming dead letters.
 func Letters(ctx context.Context, client *samsa.Client, group string) iter.Seq2[Letter, error] {
 	return func(yield func(Letter, error) bool) {
 		newest := make(map[string]samsa.Offset) // latest offset of each key

@@ -148,6 +148,24 @@
 //     ones are lost, with an ERROR.
 //   - A member that was cut off from its group may still mark a record as finished. Its successor may
 //     then repeat an earlier record of the key without repeating that one.
+//
+// # Memory
+//
+// The sizes under "Guarantees" shrink to no less than 1/64, and the output of a transaction to no less than 1 MiB. The
+// brokers of the previous transaction limit that output to 1/32 of their free space, and the first transaction has 128
+// KiB. At that limit, finished calls wait too. When the index of scheduled records is full, Run reads the wait topic
+// again later for the others.
+//
+// The index of waiting records leaves space for the partitions that a member may have to take over: a member that owns a
+// third of them uses a third. A state caches 32 MiB of values, for which only the handlers with state divide the memory.
+// All handlers of a process share 64 MiB to read due jobs and retries ahead. Each instance also follows the jobs, timers
+// and retries that it may have to take over, and keeps their index in memory.
+//
+// Below 2 GiB of available memory, the buffers of each handler's [samsa.Consumer] shrink too, to an eighth at 256 MiB,
+// however many handlers there are. A backlog then takes more requests. Plain consumers keep their buffers.
+//
+// On a full disk, a record that cannot move to its wait topic stays in memory and holds the commit, and 150 of them stop
+// their partition until they finish.
 package handle
 
 // Source files by subject:

@@ -161,7 +161,7 @@ func (s *snapshot) evaluateProgress(g *Group) {
 		case s.diagnostics[g.Name].Paused != "":
 			cause, remedy = "its handlers are paused", s.remedyUnlessDiskFull("Fix the cause of the pause, which is a problem of its own. A restart does not help.")
 		case len(g.Members) == 0 && process != "":
-			cause, remedy = "the group has no members", fmt.Sprintf("Start process %s, or see in its log why it is paused. If it is no longer used, remove it as docs/reference/processes.md describes.", formatGroup(process))
+			cause, remedy = "the group has no members", fmt.Sprintf("Start process %s, or see in its log why it is paused. If it is no longer used, remove it as docs/build/processes.md describes.", formatGroup(process))
 		case len(g.Members) == 0:
 			cause, remedy = "the group has no members", fmt.Sprintf("Start its consumers. If the group is no longer used, not even as a FormerGroup, run `samsa group delete %s`.", word)
 		case !assigned:

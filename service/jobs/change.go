@@ -38,6 +38,11 @@ import (
 //
 // A job in the group's backlog, whose record the handlers have yet to read, cannot be changed, although [List] finds
 // it by its ID. The error matches [samsa.ErrUnsupported], and the job runs when its turn comes.
+//
+// For the ID, another group reads the topic if it has a commit there, or a member that subscribes to it. Consumers
+// without a group do not count, and neither does a group that starts later. Freeing an ID needs the grant
+// [samsa.MaySchedule], and on Apache Kafka the ACLs in docs/kafka/migrating.md. To run a job again for one group only,
+// use [RunNow] or send its dead letter back, instead of discarding it.
 func Cancel(ctx context.Context, client *samsa.Client, group, ref string) (inTime bool, err error) {
 	return change(ctx, client, group, control.Cancel, ref)
 }

@@ -46,6 +46,11 @@ var ErrPauseUnconfirmed = errors.New("the pause is stored, but not confirmed")
 //
 // Besides the permissions of Cancel, the client must be allowed to alter the control topic, whose settings store the
 // pause. Handlers that may not read those settings ignore it.
+//
+// During a pause, due jobs are still delivered to the topic, and time keeps counting toward MaxOutage. A rename waits
+// until the former group is resumed. A paused cron job later runs the first and the latest slot that it has missed.
+// Health reports a paused group, but the probes ignore it. The pause outlives even the deletion of the group. Apache
+// Kafka expires the offsets of a group without members, by default after 7 days, so keep an instance running there.
 func Pause(ctx context.Context, client *samsa.Client, group string) error {
 	g, err := describe(ctx, client, group)
 	if err == nil {

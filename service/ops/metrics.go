@@ -52,6 +52,20 @@ type MetricsConfig struct {
 // half of the scrape timeout that Prometheus announces if that is less. If a group's lag cannot be
 // determined in that time, it is omitted, samsa_consumer_lag_known is 0, and a comment line gives
 // the reason. The health metrics come from a [health.Monitor], and cover all groups.
+//
+// If a health check is slow, as in a large cluster or during an outage, scrapes reuse its result for up to 30 s. The
+// sizes of logs and disks are measured in the background, so they do not change while a disk hangs. A client drops the
+// series of a deleted group one to two hours after it next creates a group consumer or sees the metadata change.
+//
+// # Lag
+//
+// A stopped group's lag includes added partitions, those whose offset was deleted, and the new topics of its names and
+// patterns, even those that its members may not read. New topics do not count on Apache Kafka, or for the pattern of a
+// Kafka client with the classic protocol. A Kafka consumer that assigns itself partitions has lag only where it has
+// committed.
+//
+// Markers and aborted records count only if they follow an unread record, so the lag is an upper bound, and 0 once
+// everything is read. The counters of produced and consumed records never include markers.
 func Metrics(cfg MetricsConfig) http.Handler {
 	if cfg.Client == nil && cfg.Broker != nil {
 		cfg.Client = cfg.Broker.Client()

@@ -17,7 +17,7 @@
 // Kafka consumers and Samsa consumers can share a group. Transactions work in both versions of
 // Kafka's protocol, and so does Kafka Streams with exactly_once_v2.
 //
-// See docs/kafka/clients.md for the tested clients, their settings, and the differences from Kafka.
+// See docs/kafka/clients.md for the tested clients and their settings.
 //
 // # Topic configs
 //
@@ -143,4 +143,152 @@
 // Broker IDs start at 1, and kafka-log-dirs.sh shows each broker as one directory. kafka-dump-log.sh reads
 // Samsa's segments. While a broker runs, and after a crash, the active segment ends in preallocated zeros,
 // so the tool prints all records followed by "Found record size 0".
+//
+// # Limits
+//
+// docs/reference/limits.md has the limits that applications notice. These shrink with the available memory:
+//
+//	                                      256 MiB or less  2 GiB or more
+//	requests and responses                32 MiB           256 MiB
+//	decompression                         12 MiB           96 MiB
+//	records in a fetch response           2 MiB            16 MiB
+//	records in all fetch responses        16 MiB           64 MiB per GiB, up to 1 GiB
+//	partitions in all fetch sessions      25,000           200,000
+//
+// A request waits up to 30 s for memory. The other limits are fixed:
+//
+//   - A Produce request has up to 100,000 topics and partitions, and its response names up to 10,000 invalid records.
+//   - A connection has up to 256 pending Produce requests, or one while over half of the listener's memory is in use.
+//   - There are up to 1,000 fetch sessions. A further client evicts an idle or smaller session that is over 2 minutes
+//     old, or else sends full requests.
+//   - DescribeProducers lists up to 100,000 producers, those with an open transaction first.
+//   - DeleteAcls matches up to 10,000 ACLs.
+//   - A classic group has up to 32 MiB of protocol metadata, counting 2 KiB per member.
+//
+// # Differences from Kafka
+//
+// A differential test sends the same requests to Kafka 4.4 and to Samsa, at the lowest and highest version of every API,
+// and compares the responses. It allows only these differences, each of which is followed by its reason:
+//
+//   - There are no quotas, SCRAM user management, streams groups or KRaft administration. They are out of scope.
+//     Passwords belong to the program that runs the listener.
+//   - An ACL or ACL filter with an undefined value gets INVALID_REQUEST, which names the field. Kafka closes the
+//     connection, responds with UNKNOWN_SERVER_ERROR, or finds no ACL.
+//   - DescribeLogDirs and ListPartitionReassignments omit the topics that the client may not describe. Kafka reveals them
+//     to a client that may describe the cluster.
+//   - Requests have all versions of Kafka 4.0, but not all later ones. The listener describes itself as 4.0. Clients
+//     negotiate versions, unless they are configured with a release.
+//   - Some input that Kafka rejects is accepted, such as session timeouts from 1 s, null config values, a_b beside a.b, a
+//     name given twice, and consumers without a common assignor. AlterConfigs keeps cleanup.policy, max.message.bytes and
+//     segment.bytes if it omits them, and an error with acks=0 leaves the connection open. None of it endangers data,
+//     whereas resetting those configs could. Tests need short timeouts.
+//   - The default replication factor is 3, or the number of brokers if that is lower. Kafka's is 1. A topic should
+//     survive the loss of a broker unless its creator decides otherwise.
+//   - An automatically created topic appears in the first Metadata response, unless it was deleted within the last
+//     minute. Kafka first reports it as unknown, which costs every client a retry.
+//   - Topic names must differ by more than case. They name directories, and the file systems of macOS and Windows ignore
+//     case.
+//   - Topics have two more configs, and other defaults for segment.bytes, segment.ms, max.compaction.lag.ms,
+//     max.message.bytes and min.insync.replicas. The defaults are those of Samsa's own API, which bound disk use and data
+//     loss without an operator.
+//   - Automatic unclean elections, a max.message.bytes outside 256 bytes to 64 MiB, and a max.decompressed.message.bytes
+//     below 64 MiB are rejected. The topic would not behave as configured.
+//   - Brokers and groups have only a few configs, which are read-only except for those of share groups. The program that
+//     runs a broker configures it.
+//   - The first batch of a new idempotent producer must have sequence 0. Kafka accepts any, and so loses a batch that the
+//     next one has overtaken (KAFKA-15591). Clients with several batches in flight resend both.
+//   - A batch that cannot be decompressed gets a specific error, and a duplicate gets an append time only with
+//     LogAppendTime. Errors name their cause, and a retry gets the same result as the first attempt. With Kafka, clients
+//     report wrong timestamps for a duplicate.
+//   - Fetch returns each partition's first batch even if it exceeds max.partition.fetch.bytes, within fetch.max.bytes.
+//     Kafka does that for one partition per fetch. Here several leaders serve one fetch, and each has already read and
+//     sent its batches.
+//   - ListOffsets for the greatest timestamp ignores deleted records. Kafka can return an offset below the start of the
+//     log, which no consumer can read.
+//   - OffsetForLeaderEpoch treats an epoch above the leader's as the leader's. A consumer whose offset was committed with
+//     another cluster's epoch keeps its position.
+//   - With read_committed, Fetch omits aborted records and markers, and ListOffsets searches only the records that Fetch
+//     returns. The leader filters, as Samsa's own clients require, so the list of aborted transactions is always empty.
+//     Applications get the same records as from Kafka.
+//   - A marker has the epoch of its transaction's batches, and a serial number in place of a coordinator epoch.
+//     InitProducerId raises the epoch only once if it aborts a transaction, and an owner that recovers keeps the state of
+//     its last one. Serials keep a late batch out of the log. Clients use only a marker's type and producer ID, and take
+//     the epoch that they are given.
+//   - By default, a transaction's timeout may be an hour. Kafka's limit is 15 minutes. Flink's exactly-once sink works
+//     with its defaults.
+//   - After a transaction has timed out, an abort always succeeds, and a commit always gets PRODUCER_FENCED. The owner
+//     may continue: a client that renews its epoch recovers, and any other is fenced at its next request. Kafka's
+//     INVALID_TXN_STATE for a commit stops Kafka Streams.
+//   - kafka-transactions.sh abort aborts the whole transaction, and fails if that has committed. Kafka writes a marker to
+//     one partition, and the transaction can still commit in the others.
+//   - With the consumer protocol, a new member gets its share at once from a static member that is away. Samsa's own
+//     consumers share these groups, and hand their partitions over in this way. Kafka leaves them unread until the member
+//     returns or expires.
+//   - A group ID has 1 to 249 bytes. Samsa's own clients and permissions share the groups, and to them an empty ID means
+//     no group. Kafka accepts an empty ID only for offsets, and has deprecated it.
+//   - DescribeGroups also describes groups of the consumer protocol. A static member of such a group has no host while it
+//     is away. Kafka reports them as dead, which would hide Samsa's own consumers from older tools. The host is not
+//     stored.
+//   - A consumer group without members and offsets is not listed, and deleting its last offset deletes it. Samsa's own
+//     API sees the same groups. Kafka removes such a group too, at a check that runs every 10 minutes.
+//   - Committing -1 without metadata deletes the commit, so a list of all offsets omits the partition. A client can
+//     delete a commit this way. The partition still reads as -1.
+//
+// # Share groups
+//
+// The differential test allows these differences:
+//
+//   - share.auto.offset.reset defaults to earliest. With Kafka's latest, a new group skips the jobs that wait for its
+//     first worker.
+//   - share.isolation.level defaults to read_committed. With Kafka's read_uncommitted, workers run the jobs of aborted
+//     transactions.
+//   - Every member is assigned all partitions of its topics. So its epoch does not change with other members, and there
+//     are no configs for an assignor. No record waits for a slow or dead member, and nothing is rebalanced.
+//   - Failed records always go to GROUP.dead, with their contents. The configs errors.deadletterqueue.* are rejected, and
+//     share.version is 1. By default, Kafka drops such records. The page and samsa dead find dead letters by that name.
+//   - A lock may last from 1 s to an hour. Kafka allows 15 to 60 s unless its brokers are configured otherwise. Tests
+//     need shorter locks, and slow jobs longer ones.
+//   - share.partition.max.record.locks counts only unfinished records, and record_limit never exceeds it. Kafka counts
+//     all offsets from the oldest unfinished one, so one slow record stops its partition.
+//   - Transaction markers are not acquired, and ranges do not depend on how their records were acquired before. Workers
+//     get the same records. A marker needs no acknowledgement, and cannot become a dead letter.
+//   - A partition is listed among the offsets from its first fetch on, with its current start offset, and its lag is
+//     never negative. The start is stored at once, so that a failover cannot move it. Kafka reports -1 until the first
+//     acknowledgement, and then trails by one.
+//   - With by_duration, a group starts at the end of a partition that has no such recent record. Kafka fails the fetch.
+//   - A fetch of a topic without subscribers, or with an unknown mode, gets a specific error. A denied reset does not
+//     return the topic's ID. Kafka responds with UNKNOWN_SERVER_ERROR, and reveals that the topic exists.
+//
+// It does not cover these:
+//
+//   - All records of a group pass through its coordinator, and there is no __share_group_state. Progress is an ordinary
+//     commit, and one write stores the acknowledgements of all partitions.
+//   - A partition has at most 3,900 unfinished records, and fewer if they are far apart, because their states must fit
+//     into one commit. A larger batch is split.
+//   - A topic that is younger than the group is read from its start, whatever share.auto.offset.reset says, so a worker
+//     that has joined before its topic exists skips nothing. That includes a later subscription, and one after its
+//     offsets were deleted.
+//   - A name has up to 244 of a-z A-Z 0-9 . _ -, because it names the dead-letter topic. Any other gets INVALID_GROUP_ID.
+//   - A fetch waits for at most 500 ms, and ignores fetch.min.bytes. Its response confirms acknowledgements, and locks
+//     would run while it waits for more.
+//   - While locks are scarce, the fetch of a worker that holds some returns early. A client that fetches ahead, such as
+//     franz-go, cannot acknowledge until then, so all workers would wait for each other.
+//   - With record_limit, a fetch returns early while another partition has a backlog. Java's client asks one broker at a
+//     time, and would wait at each idle one.
+//   - After each lock timeout, a fetch takes only a quarter as many of those records. A batch that takes longer than its
+//     lock would time out at each delivery.
+//   - A member that times out, or fetches a partition in a new session on another connection, loses its locks at once. It
+//     would no longer acknowledge those records.
+//   - There is no limit of 200 members. The limits on memory apply instead, and unfinished records count toward
+//     MaxOffsets. At that limit, each partition continues with 16 records at a time.
+//   - __consumer_offsets is never assigned, and a subscription to the group's own dead letters is refused. Each
+//     acknowledgement would cause another record.
+//
+// The coordinator creates the topic GROUP.dead. It takes over one that has never had a record, makes that compacted,
+// raises its batch limit, and uses partition 0. For a record above 31 MiB, it stores only the position.
+//
+// A topic is not stalled while one of its workers holds a lock. The settings of a group outlast its deletion, until they
+// expire like an idle group. Backups have them once the group has fetched. For a new name, kafka-share-groups.sh creates
+// a share group with a reset, but samsa group reset creates a consumer group. While workers run, samsa group
+// delete-offsets removes the position in a topic to which none subscribes.
 package kafka

@@ -86,6 +86,10 @@ type Config struct {
 	//
 	// Zero means 64 MiB. In a process with less than 2 GiB of memory, the part for writes then shrinks
 	// in proportion, down to 5 MiB.
+	//
+	// With 256 MiB of memory, the default is thus 29 MiB. The batches that share one request may take 4 to 32 MiB, by the
+	// same rule, and any more are resent alone. The broker has another 12 to 96 MiB for decompression, and at least 16 MiB
+	// for the responses to fetches.
 	RequestBytes int
 
 	// MaxMessage is the size in bytes of the largest request or response that a node accepts.

@@ -5,6 +5,21 @@
 // package measures that delay. Its state is global, like the scheduler that it describes.
 //
 // In a synctest bubble, the process never counts as busy.
+//
+// The process counts as busy from a delay of 5 ms on. There is nothing to configure. While it is busy:
+//
+//   - The producer, the journal, a consumer's fetch and the TCP writer do not yield. Normally they do, so that a burst
+//     shares a batch, an fsync, a response or a system call.
+//   - The timeouts of calls and fetches, broker sessions, the ISR's lag limit, the election timeout and the limit for a
+//     stalled disk grow by six times the delay, but by no more than 12 s.
+//
+// Handlers with a backlog can cause that delay themselves. From 20 ms on, and for the next 5 s, their workers pause
+// together after each half millisecond of work, until Go has polled the network (see [Worker]). They keep at least a
+// third of the time.
+//
+// A busy broker announces its delay to the others in a ping, and they extend their timeouts too. So no broker is fenced
+// for being busy, and while one is busy, a silent failure of any broker is noticed that much later. DeliveryTimeout and
+// the application's contexts always hold.
 package busy
 
 import (

@@ -8,6 +8,10 @@
 //
 // Responses wait in two independent queues, so that readers of ordinary batches do not wait behind huge ones.
 // Those of up to a quarter of the budget share it. Larger ones are served one at a time, outside the budget.
+//
+// The budget is 16 MiB with up to 256 MiB of available memory, and 64 MiB per GiB up to 1 GiB. The native port and each
+// Kafka listener have their own. One response takes at most an eighth of it, plus its last batch. A fetch that awaits its
+// first record reserves nothing. Responses of up to 16 KiB and custom transports are exempt.
 package fetchbudget
 
 import (

@@ -1,4 +1,7 @@
 // Package sysmem determines how much memory the process may use.
+//
+// That is the lowest of GOMEMLIMIT and, on Linux, the machine's memory and the limits of its cgroup. The limits of
+// ancestor cgroups and memory.high count too. A 32-bit process may use at most 2 GiB.
 package sysmem
 
 import (

@@ -9,4 +9,6 @@
 // A plain run tries a sample of the calls, which SAMSA_FIRST_SEED selects. SAMSA_TESTS=full tries all:
 //
 //	SAMSA_TESTS=full go test ./internal/test/crashsweep -timeout 3h
+//
+// A plain run tries one call in 80, and .ci/long sweep all.
 package crashsweep

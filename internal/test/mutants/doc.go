@@ -14,4 +14,12 @@
 //
 // A mutant's name and rank do not depend on other functions, so a seed keeps most of its sample
 // while the code changes. The sample is divided equally among the areas.
+//
+// A mutant is a changed operator, a reversed comparator, a dropped argument of min or max, a deleted statement, a branch
+// that is never taken, or a loop that stops after one iteration. Logging, locking and err != nil are not mutated.
+//
+// Each area is built once, and each test runs once with probes that record which mutants would affect it. A mutant then
+// runs only against those tests, the quickest first, so a small sample is hardly quicker. -budget 1s skips the slower
+// tests in a first pass, and -tests PATTERN selects them by name. -exclude FILE leaves out the mutants of an earlier
+// report, to measure with a fresh sample.
 package mutants

@@ -9,4 +9,6 @@
 //   - updates: the metadata that dialled clients receive when a running cluster changes.
 //
 // With -mistakes, it plants the opposite of each rule of histories and shared requests, and must detect it.
+//
+// A new public call with a context needs a row in the tests of outages.
 package requests

@@ -29,4 +29,8 @@
 //
 // To cover a new feature, add an entry to operations, to invariants, or to both. Then add an entry
 // to reverts to show that the test fails when the feature is broken.
+//
+// The year runs on one broker and on five, with default settings, through full disks, wrong clocks, a stop of 60 days,
+// flipped bits, blocked files, lost machines and disks, and abandoned tenants. Heap, goroutines, files and metric series
+// in month 12 must be within a tenth of month 2. A seed takes about five minutes.
 package servicelife

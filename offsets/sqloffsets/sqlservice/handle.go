@@ -38,6 +38,9 @@ var errSend = fmt.Errorf("sqlservice: %w: a SQL handler cannot send, because a c
 //
 // To send records, call [Add]. With the context of fn, [service.Topic.Send] and [handle.Send] fail with
 // [samsa.ErrUnsupported].
+//
+// The transaction commits inside any middleware, so an error that middleware returns afterwards does not undo it. After a
+// failover, the handler replaces the pool's read-only connections. It leaves the pool's settings alone.
 func Handle[T any](app *service.App, group string, topic service.Topic[T], db *sql.DB, fn func(context.Context, *sql.Tx, T) error, options ...service.HandlerOption) {
 	h := &handler{client: app.Client(), db: db, shared: databaseOf(app, db), turn: make(chan struct{}, 1)}
 	h.lostEvents = make(map[samsa.StoredPartition]bool)

@@ -9,6 +9,30 @@
 //	transaction markers                      after half
 //
 // The package does no I/O. A broker and the simulator supply the free space, through a [Space].
+//
+// # What applications see
+//
+//   - Sends, with or without a due time, new due times for jobs, dead letters that are sent back, and a Transactor
+//     without a Consumer are new work. They may not use the handlers' space. A partition also refuses them while it needs
+//     a full follower for its MinISR.
+//   - A job that waits for a retry or its NotBefore may use an eighth of the space, or up to seven eighths until the wait
+//     topics have an eighth. Otherwise it stays in memory, and keeps the later jobs of its partition.
+//   - Status and Wait of a job may use an eighth, or up to seven eighths until the commands and job tables of all topics
+//     have an eighth. Each call writes a few hundred bytes, so frequent polling uses that up. Wait does not poll.
+//   - A handler's sends with an ID or a due time, the cancellation of a job, and the copies in a process's inbox may use
+//     half, or up to seven eighths until that inbox, or the commands and the job table of that topic, have a quarter.
+//   - A handler's other output, state and dead letters, due jobs, other transactions, also those of Kafka's clients, and
+//     tombstones in a compacted topic may use all of it. Dead letters may also use an eighth of the space that is kept
+//     free.
+//
+// Handlers and schedulers end a transaction once its output is 1/32 of the free space, and at 1 MiB or less while new
+// work is refused. Eviction, early compaction and the health problem disk_full treat the start of the handlers' space as
+// the end of the disk.
+//
+// A follower cannot refuse a batch, so it reports a full disk at that limit, and the leaders that need it refuse for it.
+// A full broker joins no ISR, so it withholds that report while a partition is below MinISR without it. The exception is
+// a substitute: if an ISR depends on a full broker and a member lags that MinISR needs, the leader adds a full follower
+// that has caught up, and then removes that member. An in-memory broker stores commits even when it is full.
 package diskadmission
 
 import (

@@ -331,4 +331,15 @@
 //	go test ./replica/internal/replicatest -run Mistakes -mistakes
 //
 // The bugs are applied as a build overlay, so the production source contains no hooks for them.
+//
+// # Kinds of seeds
+//
+// Every fifth seed also runs with transactions of both protocol versions. One tenth of the seeds each has the following,
+// and a test flag runs every seed that way, as -transactions does:
+//
+//	-conditional  rival conditional writers, and reassignments that first probe the remaining replicas
+//	-blackouts    power failures after which one machine stays off, and a second failure at each step of the recovery
+//	-addresses    stale names, with a move of the voters, an unrelated cluster, or a running copy
+//	-links        one-way faults, and links that lose large messages
+//	-fulldisks    the topics of handlers and schedulers on nearly full disks
 package replicatest

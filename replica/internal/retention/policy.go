@@ -6,6 +6,23 @@
 // record can have been stored (its storage time). A missing or lost one can delay a deletion, but
 // never brings one forward. Storage times come from the broker's [Timeline], which guards them against
 // wrong clocks.
+//
+// # Compaction
+//
+// A tenth of MaxCompactionLag is set aside for a pass. A pass runs:
+//
+//   - When half the bytes in closed segments are uncompacted. It reads the partition two to four times, and rewrites the
+//     segments of which it frees at least a fifth, or that have new transactions. The others, and all later tombstones,
+//     wait for the next kind of pass.
+//   - When a record has waited for MaxCompactionLag, or space is short. It reads as much, and rewrites every segment that
+//     has an obsolete record.
+//   - When a tombstone expires. It reads the segments that have changed since the last such pass, and rewrites those with
+//     expired tombstones.
+//
+// Small neighbouring segments are merged too. The threshold of a fifth does not apply to a partition below 4 MiB, or if
+// MaxCompactionLag is unlimited or well above MinCompactionLag plus TombstoneRetention. If more than 500,000 keys are
+// uncompacted, a pass also writes a temporary file of 24 bytes per record. Without space for that, it takes one pass per
+// 500,000 keys.
 package retention
 
 import (

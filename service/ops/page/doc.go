@@ -83,4 +83,13 @@
 // partitioner chooses. Like a consumer, it skips aborted records and stops at an open transaction.
 // Values are shown as they were sent, and JSON is indented on request. They are cut at 4 KiB, and can
 // be downloaded whole.
+//
+// # Brokers and members
+//
+// The page warns of brokers that are listed as voters but have no vote. That affects no probe, metric or exit code. After
+// a crash, it shows a group as "member down" until the dead broker's members time out, as the command does; see
+// [samsa.MemberInfo].
+//
+// The page indexes the oldest 1,000,000 dead letters, at 75 bytes each, and counts no others. With less than 1 GiB of
+// available memory, it indexes fewer.
 package page

@@ -77,4 +77,15 @@
 //   - A group's lag counts trailing markers and aborted records if the client may not read the topic,
 //     or if there are more than 10,000 of them. Kafka forgets the subscriptions of a stopped group, so
 //     that has lag in all partitions of the topics in which it has a commit, and in no other topic.
+//
+// # Handlers, jobs and state
+//
+//   - A state has no index on the brokers. A partition's new owner reads it whole, and so does the first State.Get. Keep
+//     states small.
+//   - MaxStateKeys therefore has a default, of 4,194,304 keys per GiB. The members of a group do not see each other's
+//     limit, and health does not report on it, so set it on all instances to the value of the smallest.
+//   - A group indexes up to 1,000,000 dead letters in memory, and further ones get a longer ID.
+//   - If the App that delivers a topic's jobs crashes, another takes over after Kafka's session timeout.
+//   - The supporting topics of deleted groups and sources are not removed. Health reports them as leftover_topics.
+//   - Topics cannot have KeyHistory.
 package remote

@@ -38,15 +38,17 @@ func TestRecordingsCoverEveryAdvertisedAPI(t *testing.T) {
 	})
 }
 
-func TestDocsListTheDifferences(t *testing.T) {
-	for name, list := range map[string][]difference{"docs/kafka/clients.md": differences, "docs/kafka/share-groups.md": shareDifferences} {
-		table := "| difference | reason |\n|---|---|\n"
+func TestPackageDocListsTheDifferences(t *testing.T) {
+	source, err := os.ReadFile("../../doc.go")
+	require.NoError(t, err)
+	doc := strings.Join(strings.Fields(strings.ReplaceAll(string(source), "\n//", "\n")), " ")
+	for _, list := range [][]difference{differences, shareDifferences} {
+		var items string
 		for _, d := range list {
 			require.NotEmpty(t, d.mismatches, d.behavior)
-			table += fmt.Sprintf("| %s | %s |\n", d.behavior, d.reason)
+			items += strings.ReplaceAll(fmt.Sprintf(" - %s. %s.", d.behavior, d.reason), "`", "")
 		}
-		page, err := os.ReadFile("../../../../" + name)
-		require.NoError(t, err)
-		require.True(t, strings.Contains(string(page), table+"\n"), "%s must contain this table:\n\n%s", name, table)
+		_, rest, found := strings.Cut(doc, ":"+items)
+		require.True(t, found && !strings.HasPrefix(rest, " - "), "the comment of package kafka must have exactly this list:%s", items)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // A difference is a deliberate deviation from Kafka's behavior.
 type difference struct {
-	behavior string // what the listener does, for docs/kafka/clients.md
+	behavior string // what the listener does, for the documentation of package kafka
 	reason   string
 
 	// mismatches are the lines that a test would otherwise report. In them, * matches any text. Keep

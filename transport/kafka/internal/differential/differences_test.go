@@ -1,11 +1,11 @@
 package differential
 
-// differences lists where the listener deliberately differs from Kafka. docs/kafka/clients.md shows the list.
+// differences lists where the listener deliberately differs from Kafka. The documentation of package kafka shows the list.
 //
 // An entry needs a reason in the design or in a promise to users, and a comment with the evidence, from
 // the clients' source, that they cope.
 //
-// The docs also list differences that no scenario shows, on that page and in package kafka. Their evidence:
+// The docs also list differences that no scenario shows, in docs/kafka/clients.md and in package kafka. Their evidence:
 //
 //   - LastFetchedEpoch: Java does not set it, and librdkafka, franz-go and sarama send -1. kafka-python
 //     (fetcher.py) starts the same validation after FENCED_LEADER_EPOCH as after a diverging epoch.
@@ -65,7 +65,7 @@ var differences = []difference{
 		behavior: "Some input that Kafka rejects is accepted, such as session timeouts from 1 s, null config values, `a_b` beside `a.b`, a name given twice, " +
 			"and consumers without a common assignor. AlterConfigs keeps `cleanup.policy`, `max.message.bytes` and `segment.bytes` if it omits them, " +
 			"and an error with `acks=0` leaves the connection open",
-		reason: "Existing Samsa applications may rely on it",
+		reason: "None of it endangers data, whereas resetting those configs could. Tests need short timeouts",
 		mismatches: []string{
 			`ApiVersions * .ApiKeys[DescribeLogDirs].MinVersion: Kafka 1, Samsa default`,
 			`DescribeLogDirs v0 "a version that Kafka 4 has dropped" *`,
@@ -97,7 +97,7 @@ var differences = []difference{
 	{
 		// Kafka gives the same response if another client has just created the topic.
 		behavior:   "An automatically created topic appears in the first Metadata response, unless it was deleted within the last minute",
-		reason:     "Kafka first reports it as unknown. Existing Samsa applications may not retry",
+		reason:     "Kafka first reports it as unknown, which costs every client a retry",
 		mismatches: []string{`Metadata * "first use of a topic" .Topics[*`},
 	},
 	{
@@ -275,7 +275,7 @@ var differences = []difference{
 		// kafkajs commits -1 to reset to the latest offset. Its consumer, and its fetchOffsets with topics, name their
 		// partitions, and so read -1 back.
 		behavior:   "Committing -1 without metadata deletes the commit, so a list of all offsets omits the partition",
-		reason:     "Existing Samsa applications may delete commits this way. The partition still reads as -1",
+		reason:     "A client can delete a commit this way. The partition still reads as -1",
 		mismatches: []string{`OffsetFetch v9 "-1 among all offsets" *.Partitions[1]: Kafka present, Samsa absent`},
 	},
 }

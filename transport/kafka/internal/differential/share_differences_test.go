@@ -1,6 +1,6 @@
 package differential
 
-// shareDifferences is like differences, for share groups. docs/kafka/share-groups.md shows the list.
+// shareDifferences is like differences, for share groups.
 var shareDifferences = []difference{
 	{
 		// Kafka can be configured in the same way, so clients cope. The same holds for the next entry.
