@@ -23,7 +23,7 @@ import (
 // importPaths maps each package name that documentation snippets may use to its import path.
 var importPaths = map[string]string{
 	"context": "context", "sql": "database/sql", "errors": "errors", "fmt": "fmt", "http": "net/http", "os": "os", "signal": "os/signal",
-	"slog": "log/slog", "slices": "slices", "syscall": "syscall", "testing": "testing", "time": "time",
+	"slog": "log/slog", "slices": "slices", "sync": "sync", "syscall": "syscall", "testing": "testing", "time": "time",
 	"samsa": "github.com/samsalog/samsa", "samsatest": "github.com/samsalog/samsa/samsatest",
 	"errgroup":   "golang.org/x/sync/errgroup",
 	"backup":     "github.com/samsalog/samsa/service/backup",
@@ -95,6 +95,10 @@ func TestGoCodeInDocumentationHasNoTypeErrors(t *testing.T) {
 		if file == tutorialPage {
 			continue // TestTutorialPassesItsTest compiles its blocks together
 		}
+		if file == kafkaGoClientsPage { // its last block uses an earlier one
+			check(file, joinGoBlocks(text))
+			continue
+		}
 		for i, m := range goBlockPattern.FindAllStringSubmatch(text, -1) {
 			blocks++
 			check(fmt.Sprintf("%s, Go block %d", file, i+1), m[1])
@@ -110,6 +114,15 @@ func TestGoCodeInDocumentationHasNoTypeErrors(t *testing.T) {
 		check(fmt.Sprintf("doc.go, Go block %d", i+1), block)
 	}
 	check("service/doc.go", strings.Join(serviceBlocks, "\n")) // later blocks use the declarations of the first
+}
+
+// joinGoBlocks returns all Go code of a page.
+func joinGoBlocks(page string) string {
+	var code strings.Builder
+	for _, block := range goBlockPattern.FindAllStringSubmatch(page, -1) {
+		code.WriteString(block[1])
+	}
+	return code.String()
 }
 
 // packageCommentCode returns the code blocks of a file's package comment.

@@ -37,7 +37,8 @@ func TestIndexLinksToEveryPage(t *testing.T) {
 	index := filepath.Join(root, "docs", "README.md")
 	for file := range all {
 		name, ok := strings.CutPrefix(filepath.ToSlash(file), root+"/docs/")
-		if ok && file != index && !strings.Contains(all[index], "]("+name+")") {
+		isRedirect := name == "reference/processes.md" // 0.10.0 prints this path
+		if ok && file != index && !isRedirect && !strings.Contains(all[index], "]("+name+")") {
 			t.Errorf("docs/README.md does not link to %s", name)
 		}
 	}

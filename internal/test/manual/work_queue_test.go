@@ -2,7 +2,6 @@ package manual
 
 import (
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/samsalog/samsa/internal/test/sample"
@@ -195,10 +194,6 @@ func testMerging(t *testing.T, c *samsatest.Cluster) {
 
 func TestExamplesOfTheWorkQueuePageBehaveAsDescribed(t *testing.T) {
 	sample.SkipInPlainRun(t)
-	var source strings.Builder
-	source.WriteString(workQueueTest)
-	for _, block := range goBlockPattern.FindAllStringSubmatch(readPages(t)[filepath.Join(root, "docs", "start", "work-queue.md")], -1) {
-		source.WriteString(block[1])
-	}
-	requireTestPasses(t, source.String(), "TestWorkQueue")
+	page := readPages(t)[filepath.Join(root, "docs", "start", "work-queue.md")]
+	requireTestPasses(t, workQueueTest+joinGoBlocks(page), "TestWorkQueue")
 }

@@ -20,7 +20,7 @@ func TestDocumentedResizesAndDiskReplacementsLoseNoRecords(t *testing.T) {
 	o := newOperator(t)
 	grow := o.documentedCommands("run/cluster.md", "Grow", 3)
 	startAlone, growToThree, growToFive := grow[0], grow[1], grow[2]
-	replace := o.documentedCommands("run/runbook.md", "Replace a directory", 1)[0]
+	replace := o.documentedCommands("run/recovery.md", "Replace a directory", 1)[0]
 	drain := o.documentedCommands("run/cluster.md", "Drain a broker", 1)[0]
 	shrink := o.documentedCommands("run/cluster.md", "Shrink", 1)[0]
 
@@ -69,7 +69,7 @@ func TestDocumentedResizesAndDiskReplacementsLoseNoRecords(t *testing.T) {
 func TestDocumentedRecoveryKeepsRecordsAndOffsets(t *testing.T) {
 	o := newOperator(t)
 	grow := o.documentedCommands("run/cluster.md", "Grow", 3)
-	recovery := o.documentedCommands("run/runbook.md", "Recover from a lost quorum", 2)
+	recovery := o.documentedCommands("run/recovery.md", "Recover from a lost quorum", 2)
 	found, restore := recovery[0], recovery[1]
 
 	o.run(grow[0]...)
