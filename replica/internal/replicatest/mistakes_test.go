@@ -328,13 +328,13 @@ var injectedBugs = []overlay.Bug{
 	{Name: "first success is trusted", Rules: "I55", Seed: 4, Flags: "-links", Edits: overlay.Replace("replica/connectivity/monitor.go",
 		" && !now.Before(l.trustedFrom)", "")},
 	// New work takes some of the handlers' space.
-	{Name: "late limit for new work", Rules: "I56", Seed: 1, Flags: "-fulldisks", Edits: overlay.Replace("replica/internal/diskadmission/table.go",
+	{Name: "late limit for new work", Rules: "I56", Seed: 19, Flags: "-fulldisks", Edits: overlay.Replace("replica/internal/diskadmission/table.go",
 		"newWork:        {scope: leaderAndFollowers", "@, handlers: eighth")},
 	// The output for a scheduler gets a quarter of the handlers' space instead of half.
-	{Name: "early limit for queued output", Rules: "I56", Seed: 1, Flags: "-fulldisks", Edits: overlay.Replace("replica/internal/diskadmission/table.go",
+	{Name: "early limit for queued output", Rules: "I56", Seed: 22, Flags: "-fulldisks", Edits: overlay.Replace("replica/internal/diskadmission/table.go",
 		"handlers: half", "handlers: quarter")},
 	// Dead letters may take all of the reserve that commits have.
-	{Name: "late limit for dead letters", Rules: "I56", Seed: 1, Flags: "-fulldisks", Edits: overlay.Replace("replica/internal/diskadmission/table.go",
+	{Name: "late limit for dead letters", Rules: "I56", Seed: 3, Flags: "-fulldisks", Edits: overlay.Replace("replica/internal/diskadmission/table.go",
 		"{reserve: eighth}", "{reserve: quarter}")},
 }
 
