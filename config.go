@@ -36,6 +36,9 @@ type Voter = quorum.Voter
 // A broker's cache of 16 MiB holds records of the last day. Those that it has yet to write take up to half of that, and
 // up to 24 MiB more with hundreds of busy partitions. Its key indexes share 6 MiB of memory, or about 24 MiB on a full
 // disk, with at least 3 KiB each, and keep no files open between calls. Its scrub begins 10 s after the start.
+//
+// While the application computes on all cores, each hop over TCP waits for Go's scheduler. With 32 computing goroutines
+// per core, a replicated send takes seconds, so compute in fewer goroutines than GOMAXPROCS.
 type Config struct {
 	// ID identifies the broker in its cluster. It must not be negative, and must stay the same
 	// across restarts.
@@ -100,9 +103,9 @@ type Config struct {
 	//
 	// By default, there is no limit.
 	//
-	// Without a limit, the broker keeps 32 MiB free. The space for handlers is at most a quarter of the disk. MemoryLimit
-	// has the same two fractions. The index of a state counts toward both limits, and loses its deleted keys with a later
-	// merge.
+	// Without a limit, the broker keeps 32 MiB free. With a DiskLimit or a MemoryLimit, it keeps a sixteenth of that if this
+	// is less. The space for handlers is at most a quarter of the disk. The index of a state counts toward both limits, and
+	// loses its deleted keys with a later merge.
 	DiskLimit int64
 
 	// DiskHeadroom is the number of bytes that the broker leaves free for other programs on the disk of

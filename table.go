@@ -178,15 +178,13 @@ func waitForRecord(ctx context.Context, t *table.Table, topic string, rec *Recor
 // producer. It sends a request to the controller, and one for each partition. While the topic does
 // not exist, the error matches [ErrUnknownTopic].
 //
-// Committed records may lie behind an open transaction, so Sync and OpenTable wait for the transactions
-// that are open in the topic. Do not call them inside one that has written to it. In the topic of a
-// service.State, they skip a transaction that has not committed if no committed record lies behind it.
+// Committed records may lie behind an open transaction, so Sync and OpenTable wait for the transactions that are open in
+// the topic. Do not call them inside one that has written to it. In the topic of a service.State, they skip a transaction
+// that has not committed if no committed record lies behind it, and so does State.Get. That takes about 50 ms, whether
+// the transaction's instance is dead or alive. They wait instead if its coordinator is unavailable, and on Apache Kafka.
 //
 // With the context of a handler of package service/handle, Sync also waits for the records that earlier
 // handlers have passed to handle.Send. A handler thus sees the output of its key's earlier records.
-//
-// That skip takes about 50 ms, whether the transaction's instance is dead or alive, and service.State.Get does the same.
-// All three wait instead if the transaction's coordinator is unavailable, and on Apache Kafka.
 func (t *Table[T]) Sync(ctx context.Context) error { return wrapTableError(t.name, t.inner.Sync(ctx)) }
 
 // Close stops the table. Its methods and watchers then return an error that matches [ErrClosed]. Close

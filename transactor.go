@@ -212,8 +212,8 @@ func (c *Client) newTransactor(cfg TransactorConfig, owner partition.UUID) (*Tra
 // Transactions that need only healthy partitions continue, after one ErrAborted at most. Without a TransactorConfig.ID, a
 // transaction is listed after its first Flush, or within a second of its first record.
 //
-// On Apache Kafka, transactions need transaction.version 2, and those of handlers keep their timeouts too; see package
-// transport/kafka/remote.
+// On Apache Kafka, transactions need transaction.version 2, and those of a dead handler stay open until their timeout;
+// see package transport/kafka/remote.
 func (t *Transactor) Do(ctx context.Context, fn func(tx *Tx) error) error {
 	var own error
 	err := t.inner.Do(ctx, transactor.CallSiteOf(fn), func(tx *transactor.Tx) error {

@@ -24,8 +24,8 @@ const (
 	// of that time are repeated. If the scenario goes on within 5 s of a call, the restart also takes that long in one run, so that a
 	// backlog builds up, or another build repeats the call. It also crashes after a [Request], and while one hangs.
 	//
-	// It also finds an idempotency key that depends on the batch or the build, a commit or marker before the work, and work
-	// in the background.
+	// Besides repeated side effects, this fault finds an idempotency key that depends on the batch or the build, a commit or
+	// marker before the work, and work in the background.
 	Crash Fault = iota + 1
 
 	// Shutdown stops an instance cleanly at the start of a call or [Request], as a deploy does, and then starts a new one.
@@ -56,7 +56,7 @@ const (
 	// See also Exploration.LongOutages.
 	//
 	// Skip this fault where the scenario asserts that something is not due yet, and give the service timeouts below an hour.
-	// It also finds a job that ignores late records.
+	// The fault finds, for example, a job that ignores late records.
 	Outage
 
 	// Failover kills the leader of a partition at the first call or send, and restarts it 5 s later. In other runs, a
@@ -68,8 +68,9 @@ const (
 //
 // Faults are injected at points: the handler calls, sends, commits and requests of a run without faults. A point is named
 // by group, topic, key and occurrence, without their random parts. [Retry] and [Crash] also stand for a failure of
-// Samsa's own writes, such as a handler's transaction. No fault produces a malformed record, delays a table, or tries all
-// orders of your goroutines. To test skipped cron slots, put an Advance between Scale(t, 0) and Scale(t, 1).
+// Samsa's own writes, such as a handler's transaction. No fault produces a malformed record or delays a table, and
+// Explore does not try all orders of your goroutines. To test skipped cron slots, put an Advance between Scale(t, 0) and
+// Scale(t, 1).
 //
 // Set Lag above your longest lease or timeout if that exceeds a minute. Three kinds of faults are off by default. Zombies
 // finds a write without a version that replaces a newer one, Hangs finds a missing timeout, and LongOutages delays a

@@ -66,8 +66,8 @@ func JSONState[S any](name string) State[S] { return StructState[S](name) }
 // change, handle a declaration with a nil Key.
 //
 // A start or a deploy loads no keys: the handler caches the values that it has used last, and looks up the others in
-// batches at the partition's leader. Apache Kafka has no such index. There, a handler reads each partition that it takes
-// over and keeps its keys in memory, so [Config.MaxStateKeys] has a default.
+// batches at the partition's leader. Apache Kafka cannot look up keys. There, a handler reads each partition that it
+// takes over and keeps its keys in memory, so [Config.MaxStateKeys] has a default.
 //
 // The handler logs a warning, once per start and input, when it reads a record from before its start whose key now
 // belongs to another partition. On Apache Kafka and for a restored topic, a sender with its own partitioner causes the
@@ -191,8 +191,8 @@ func (s State[S]) Table(ctx context.Context, a *App) (*samsa.Table[S], error) {
 // reads the key's whole partition once, and again after its leader has changed. It keeps up to 60 bytes for
 // each key there, which counts as another key toward [Config.MaxStateKeys].
 //
-// Get also asks each partition if it may not read the topic "<state>.owner-<hash>". Without an index, a call takes three
-// requests or more.
+// Get also asks each partition if it may not read the topic "<state>.owner-<hash>". Where the brokers cannot look up
+// keys, a call takes three requests or more.
 func (s State[S]) Get(ctx context.Context, a *App, key string) (value S, ok bool, err error) {
 	codec := s.Codec
 	if codec.Decode == nil {

@@ -125,13 +125,15 @@
 // coordinator after half a second, which then takes the transaction over, or lets the leader abort it.
 //
 // Named IDs and Kafka's clients join first, as in T3, and so does a producer whose previous transaction is still open in
-// the partition. An owner aborts a transaction 2 s after its client has first seen the outage of one of its partitions,
-// or of its group. Do keeps waiting, which paces the retries. A generated ID without a group moves to another coordinator
-// if its own is unavailable. No broker can see what a Kafka client waits for, so its transaction stays open until it
-// aborts or times out.
+// the partition. In T19, it is the partition's leader that asks the coordinator, so readers need no grant.
+//
+// An outage must not spread through transactions (T16). An owner aborts a transaction 2 s after its client has first seen
+// the outage of one of its partitions, or of its group. Do keeps waiting, which paces the retries. A generated ID without
+// a group moves to another coordinator if its own is unavailable. No broker can see what a Kafka client waits for, so its
+// transaction stays open until it aborts or times out.
 //
 // If __consumer_offsets loses records, a producer can get an identity that was used before, so that a leader takes its
-// next batch for a duplicate. The partition's leader asks the question of T19, so clients need no grant for it.
+// next batch for a duplicate.
 //
 // # Differences from Kafka
 //

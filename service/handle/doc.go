@@ -112,9 +112,9 @@
 // topic cannot be read by then, it logs a warning and handles the record again. After a success, it
 // deletes the dead letter once the topic is available, unless it has stopped by then.
 //
-// After a record has exhausted its attempts, later records with its key get one attempt each until
-// one of them succeeds. This rule does not apply while all other records of the partition are
-// failing too, or while 150 of them are waiting.
+// After a record has exhausted its attempts, later records with its key get one attempt each until one of them succeeds,
+// or the instance restarts. This rule does not apply while all other records of the partition are failing too, or while
+// 150 of them are waiting.
 //
 // A record may crash the process, for example by using too much memory. After a partition's owner
 // has crashed three times in a row, its next records run one at a time while all other handlers of

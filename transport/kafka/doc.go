@@ -149,7 +149,7 @@
 // docs/reference/limits.md has the limits that applications notice. These shrink with the available memory:
 //
 //	                                      256 MiB or less  2 GiB or more
-//	requests and responses                32 MiB           256 MiB
+//	all but fetched records in flight     32 MiB           256 MiB
 //	decompression                         12 MiB           96 MiB
 //	records in a fetch response           2 MiB            16 MiB
 //	records in all fetch responses        16 MiB           64 MiB per GiB, up to 1 GiB
@@ -287,8 +287,8 @@
 // The coordinator creates the topic GROUP.dead. It takes over one that has never had a record, makes that compacted,
 // raises its batch limit, and uses partition 0. For a record above 31 MiB, it stores only the position.
 //
-// A topic is not stalled while one of its workers holds a lock. The settings of a group outlast its deletion, until they
-// expire like an idle group. Backups have them once the group has fetched. For a new name, kafka-share-groups.sh creates
-// a share group with a reset, but samsa group reset creates a consumer group. While workers run, samsa group
-// delete-offsets removes the position in a topic to which none subscribes.
+// samsa group show gives the assignor as "share group". A topic is not stalled while one of its workers holds a lock. The
+// settings of a group outlast its deletion, until they expire like an idle group. Backups have them once the group has
+// fetched. For a new name, kafka-share-groups.sh creates a share group with a reset, but samsa group reset creates a
+// consumer group. While workers run, samsa group delete-offsets removes the position in a topic to which none subscribes.
 package kafka

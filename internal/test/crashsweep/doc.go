@@ -6,9 +6,7 @@
 // again. Without an operator, every partition whose durability covers the crash must come back with
 // all its replicas and acknowledged records, at the right metadata level.
 //
-// A plain run tries a sample of the calls, which SAMSA_FIRST_SEED selects. SAMSA_TESTS=full tries all:
+// A plain run tries one call in 80, which SAMSA_FIRST_SEED selects. SAMSA_TESTS=full and .ci/long sweep try all:
 //
 //	SAMSA_TESTS=full go test ./internal/test/crashsweep -timeout 3h
-//
-// A plain run tries one call in 80, and .ci/long sweep all.
 package crashsweep

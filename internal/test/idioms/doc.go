@@ -17,8 +17,7 @@
 //
 // A figure below a floor for noise passes. One beyond its bound is measured five times, and the median decides.
 //
-// The source need only build against the work tree, and the figures of earlier releases stay as they were recorded. If
-// you add a program or change its costs, delete its old lines, record it for the latest release with -run
-// TestIdioms/PROGRAM, and name that release in its since. If it does not build there, set since to unreleased. If a
-// figure varies too much between runs, drop it with withUnsteady.
+// If you add a program or change its costs, delete its old lines, record it for the latest release with
+// -run TestIdioms/PROGRAM, and name that release in its since. If it does not build there, set since to unreleased. If
+// a figure varies too much between runs, drop it with withUnsteady.
 package idioms
