@@ -36,7 +36,7 @@ var nextReleaseEdits = []overlay.Edit{
 func Encode(`},
 
 	// Responses of a broker.
-	importWire("internal/broker/server.go"),
+	{File: "internal/broker/server.go", Old: "import (", New: "import (\n\"github.com/samsalog/samsa/internal/base/wire\""},
 	{
 		File: "internal/broker/server.go",
 		Old:  "func (s *Server) Handle(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {",
@@ -45,13 +45,7 @@ func Encode(`},
 	},
 
 	// Requests of a broker, its quorum member and its own client, and of a remote client.
-	importWire("internal/cluster/caller.go"),
 	{File: "internal/cluster/caller.go", Old: "f.Head = stamp.AppendTo(f.Head)", New: "f.Head = stamp.AppendTo(wire.AddUnknownField(f.Head))"},
-}
-
-// importWire returns an edit that makes a file import package wire.
-func importWire(file string) overlay.Edit {
-	return overlay.Edit{File: file, Old: "import (", New: "import (\n\"github.com/samsalog/samsa/internal/base/wire\""}
 }
 
 // Brokers of the current and the next release must work in one cluster, and serve clients of both.
