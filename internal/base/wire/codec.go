@@ -183,7 +183,7 @@ func (c *Codec) ID[T ~[16]byte](v *T) {
 	case !c.decoding:
 		c.writer().ID(*v)
 	case c.has(16):
-		*v = T(c.next(16))
+		*v = T([16]byte(c.next(16))) // a direct conversion crashes the analyzer nilness
 	default:
 		c.failShort(16)
 	}
