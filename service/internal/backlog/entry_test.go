@@ -27,7 +27,10 @@ func TestEncodingIsStable(t *testing.T) {
 		}
 		got = append(got, line)
 	}
-	checkpoint := Checkpoint{Log: 1, Owner: 2, Replayed: 3, StoredBefore: 4, RationFullAt: 9, Summary: Summary{5, 1, 6, 7, 8, 0}}
+	checkpoint := Checkpoint{
+		Log: 1, Owner: 2, Replayed: 3, StoredBefore: 4, RationFullAt: 9,
+		Waiting: 5, WaitingSince: 1, LastRetryAt: 6, Scheduled: 7, NextDue: 8,
+	}
 	require.Equal(t, []string{
 		"700000000000000007000000000000012c 0000000000000000000000000000000104904ec03ed00f0601000102610262066e696c01",
 		"730000000000000007000000000000012c 06e05d at=12",
