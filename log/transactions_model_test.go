@@ -169,8 +169,11 @@ func (m *changelogModel) visible(off log.Offset) bool {
 }
 
 func (m *changelogModel) append() {
-	e := changelogEntry{producer: m.rng.Int63n(modelProducers), key: fmt.Sprint("k", m.rng.Intn(6))}
-	e.role = []batchRole{rolePlain, roleData, roleData, roleData, roleCommit, roleCommit, roleAbort}[m.rng.Intn(7)]
+	e := changelogEntry{
+		producer: m.rng.Int63n(modelProducers),
+		key:      fmt.Sprint("k", m.rng.Intn(6)),
+		role:     []batchRole{rolePlain, roleData, roleData, roleData, roleCommit, roleCommit, roleAbort}[m.rng.Intn(7)],
+	}
 	var value []byte
 	if m.rng.Intn(5) > 0 {
 		value = fmt.Append(nil, m.rng.Int())

@@ -267,20 +267,21 @@ func (a serverAddresses) print(c *invocation) error {
 	name := fmt.Sprintf("broker %d", a.ID)
 	var nativeAddrs strings.Builder
 	nativeAddrs.WriteString(a.Addr)
-	kafkaAddrs := a.Kafka
+	var kafkaAddrs strings.Builder
+	kafkaAddrs.WriteString(a.Kafka)
 	if len(a.Brokers) > 0 {
 		name = fmt.Sprintf("%d brokers", len(a.Brokers))
 		for _, b := range a.Brokers[1:] {
 			nativeAddrs.WriteString("," + b.Addr)
 			if b.Kafka != "" {
-				kafkaAddrs += "," + b.Kafka
+				kafkaAddrs.WriteString("," + b.Kafka)
 			}
 		}
 	}
 	return c.PrintJSONOrTable(a, func(row func(...any)) {
 		row(name + ", in " + cmp.Or(a.Dir, "memory; -dir keeps the data"))
 		row("  Samsa", nativeAddrs.String())
-		row("  Kafka", cmp.Or(kafkaAddrs, host.Off))
+		row("  Kafka", cmp.Or(kafkaAddrs.String(), host.Off))
 		row("  page", cmp.Or(a.Page, host.Off))
 		if a.Health != "" {
 			row("  metrics", a.Health+"/metrics")
