@@ -17,6 +17,9 @@ import (
 // beside few and many scheduled jobs. The baseline is a Send with an ID on an ordinary topic.
 //
 //	go test ./service -run - -bench UniqueJobs
+//
+// On two cores, beside 100 or 100,000 jobs, Status takes 1.7 ms for one caller, and 0.04 ms per call for 128. Send and
+// Wait take 4 to 7 ms, and 0.12 to 0.18 ms.
 func BenchmarkUniqueJobs(b *testing.B) {
 	ordinary, unique := JSON[int]("ordinary", nil), JSON[int]("unique", nil).UniqueUntilHandled("workers")
 	for _, scheduled := range []int{100, 100_000} {

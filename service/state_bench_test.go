@@ -33,6 +33,9 @@ type (
 // the handler's type lacks, one at the top, or one in each element.
 //
 //	go test ./service -run - -bench StateMerge
+//
+// On two slow cores, an update with 10 and 10,000 elements takes 0.06 and 22 ms. If the type lacks a stored field, it
+// takes 0.17 and 72 ms, and if it lacks a field of every element, 0.30 and 185 ms.
 func BenchmarkStateMerge(b *testing.B) {
 	for _, length := range []int{10, 10_000} {
 		var plain benchCart[benchItem]

@@ -89,6 +89,9 @@ func BenchmarkBacklog(b *testing.B) {
 
 // BenchmarkOrderedBatches compares the CPU time of a record with RunTyped and with RunOrderedBatch, in a backlog
 // of b.N records of 100 bytes.
+//
+// With -benchtime 300000x on two cores, a record costs 3.4 µs of CPU time with Handle and 2.6 µs with HandleBatch in one
+// partition, and 5.3 and 4.7 µs in 200.
 func BenchmarkOrderedBatches(b *testing.B) {
 	topic := samsa.JSON[string]("orders")
 	for _, partitions := range []int{1, 6, 200} {

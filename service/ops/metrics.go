@@ -66,6 +66,9 @@ type MetricsConfig struct {
 //
 // Markers and aborted records count only if they follow an unread record, so the lag is an upper bound, and 0 once
 // everything is read. The counters of produced and consumed records never include markers.
+//
+// The gap that a restore leaves in the offsets counts only if the client lacks OpRead on the topic, if the read times
+// out, or if the gap has fewer than 100,000 offsets, or fewer than the records around it.
 func Metrics(cfg MetricsConfig) http.Handler {
 	if cfg.Client == nil && cfg.Broker != nil {
 		cfg.Client = cfg.Broker.Client()

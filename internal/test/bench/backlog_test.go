@@ -135,6 +135,8 @@ func pollAll(b *testing.B, consumer *samsa.Consumer, records, pollSize int) {
 // while three instances of a new handler with state replay 202,000 events. All share this process's cores.
 //
 //	go test ./internal/test/bench -run - -bench SendBesideReplay -benchtime 1x -count 5
+//
+// While three instances replay on two cores, the median send over TCP takes 3 ms instead of 0.4.
 func BenchmarkSendBesideReplay(b *testing.B) {
 	const records = 202_000
 	for b.Loop() {

@@ -18,6 +18,8 @@ import (
 // the default retention deletes any. Every group has a commit in every partition of one topic.
 //
 //	go test ./internal/test/bench -run - -bench HandlerPositions
+//
+// On two cores, a poll of 10 groups on 10 partitions takes 0.5 ms, and one of 100 groups on 1,000 partitions 140 ms.
 func BenchmarkHandlerPositions(b *testing.B) {
 	for _, size := range []struct{ partitions, groups int }{{10, 10}, {1000, 10}, {1000, 100}} {
 		b.Run(fmt.Sprintf("partitions=%d/groups=%d", size.partitions, size.groups), func(b *testing.B) {

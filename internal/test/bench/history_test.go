@@ -26,6 +26,9 @@ var historyRecords = flag.Int("records", 100_000, "the number of records of Benc
 //	long-ms      the duration of the history of "long"
 //
 // go test ./internal/test/bench -run - -bench 'History$' -benchtime 1x -records 10000000
+//
+// With -benchtime 1x -records 10000000 on two cores, a history of 100 records takes 4 ms, and reads 890 kB for batches of
+// 800 kB. A restart reads 2 MB.
 func BenchmarkHistory(b *testing.B) {
 	for b.Loop() {
 		measureHistory(b, *historyRecords)
@@ -90,6 +93,10 @@ func (s *statefulService) lengthOfHistory(key string) (n int) {
 //	history-KB  read from the disks for one history after a restart
 //
 // go test ./internal/test/bench -run - -bench HistoryImport -benchtime 1x -count 5
+//
+// On two cores, with records of 200 B, the default batches of 32 KiB import 843,000 records per second into one broker
+// and 308,000 into three, and a history of 100 reads 3.3 MB. Batches of 512 KiB give 1,113,000, 383,000 and 52 MB. Those
+// are medians of five runs.
 func BenchmarkHistoryImport(b *testing.B) {
 	for _, brokers := range []int{1, 3} {
 		for _, batchBytes := range []int{0, 512 << 10} {

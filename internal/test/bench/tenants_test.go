@@ -41,6 +41,9 @@ const (
 //	ratio           cpu-ms/3000 divided by cpu-ms/30
 //
 // For stable results: go test ./internal/test/bench -run - -bench Tenants -benchtime 1x -count 5
+//
+// With 30 and 3,000 topics on two cores, a new topic and its first record cost 2 and 5 ms of CPU time, and a change of
+// leader 1 ms. With the handler of a pattern, they cost 3 and 26 ms, and 2 and 5 ms.
 func BenchmarkTenants(b *testing.B) {
 	for b.Loop() {
 		c := openTenantCluster(b)

@@ -88,4 +88,7 @@
 //   - If the App that delivers a topic's jobs crashes, another takes over after Kafka's session timeout.
 //   - The supporting topics of deleted groups and sources are not removed. Health reports them as leftover_topics.
 //   - Topics cannot have KeyHistory.
+//
+// While any group's coordinator is unavailable, no handled record is deleted, and discarded jobs keep their IDs. To
+// notice that, Samsa describes groups named samsa-probe-…, which cover a __consumer_offsets of up to 1,024 partitions.
 package remote
